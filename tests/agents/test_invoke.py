@@ -85,13 +85,13 @@ def test_units_services_and_our_own_are_run_by_an_interpreter():
         ("stonith", "", "fence_x"),
     ],
 )
-def test_what_names_no_agent_is_not_run(agent: tuple[str, str, str]):
+def test_invalid_agent_name_is_not_run(agent: tuple[str, str, str]):
     outcome = invocation_of(call(agent=agent), HOST)
     assert isinstance(outcome, Outcome)
     assert (outcome.rc, outcome.status) == (5, OperationStatus.NOT_INSTALLED)
 
 
-def test_an_ocf_agent_is_told_who_it_is_and_its_parameters():
+def test_ocf_agent_gets_its_identity_and_parameters():
     variables = env(call(params=(("OCF_CHECK_LEVEL", "10"), ("ip", "10.0.0.9"))))
     wanted = {
         "OCF_RA_VERSION_MAJOR": "1",
@@ -108,7 +108,7 @@ def test_an_ocf_agent_is_told_who_it_is_and_its_parameters():
     assert "OCF_RESKEY_OCF_CHECK_LEVEL" not in variables
 
 
-def test_meta_values_are_told_with_timeout_interval_name_and_node():
+def test_meta_attributes_include_timeout_interval_name_and_node():
     variables = env(call("monitor", meta=(("clone-max", "3"),), interval_ms=0, timeout_ms=5000))
     wanted = {
         "clone_max": "3",
@@ -120,7 +120,7 @@ def test_meta_values_are_told_with_timeout_interval_name_and_node():
     assert {f"OCF_RESKEY_CRM_meta_{k}": v for k, v in wanted.items()}.items() <= variables.items()
 
 
-def test_what_is_promoted_is_told_in_the_words_that_agents_read():
+def test_promoted_role_is_passed_under_the_names_that_agents_read():
     meta = (
         ("notify_promoted_uname", "b"),
         ("notify_unpromoted_resource", "r:0"),
@@ -217,7 +217,7 @@ def test_passwords_are_hidden_from_all_but_the_agent():
     assert of_ocf.hidden == ("open",)
 
 
-def test_a_fence_agent_is_told_on_stdin_and_not_what_is_ours():
+def test_fence_agent_gets_its_options_on_stdin_without_internal_ones():
     params = {"ip": "1.2.3.4", "pcmk_host_list": "n1", "provides": "unfencing", "CRM_meta_x": "1"}
     assert fenced(params, metadata=NONE) == ["action=off", "ip=1.2.3.4", "nodename=n1"]
 
@@ -262,7 +262,7 @@ def test_a_fence_agent_leaves_the_time_limit_to_us():
     assert "PCMK_service" not in env(call())
 
 
-def test_what_the_administrator_gives_reaches_all_agents_and_no_log():
+def test_configured_environment_reaches_all_agents_and_no_log():
     host = Host(node="a", compat_dir="/c", environment=GIVEN)
     fence = fence_invocation("fence_aws", "off", {}, host, timeout_ms=1000, target="n1")
     resource = invocation_of(call(), host)

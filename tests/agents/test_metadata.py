@@ -77,7 +77,7 @@ def test_parameters_have_kind_default_and_rules():
     assert OCF.private == ("password", "token")
 
 
-def test_what_is_not_reloadable_restarts():
+def test_change_of_a_parameter_that_is_not_reloadable_restarts():
     assert OCF.restarting == ("ip", "port", "password", "token")
     assert FENCE.restarting is None
 
@@ -111,7 +111,7 @@ def test_a_fence_agents_target_goes_by_plug_or_else_by_port():
         b"<resource-agents/>",
     ],
 )
-def test_what_describes_no_agent_is_refused(text: bytes):
+def test_invalid_metadata_is_refused(text: bytes):
     with pytest.raises(Refused) as refused:
         parse_metadata(text)
     assert [finding.code for finding in refused.value.findings] == ["agent-metadata"]

@@ -44,7 +44,7 @@ def test_a_full_name_has_three_parts(text: str, parts: tuple[str, str, str]):
         "lsb:a b",
     ],
 )
-def test_what_is_no_full_name_names_nothing(text: str):
+def test_incomplete_agent_name_is_invalid(text: str):
     assert parse_agent(text) is None
 
 

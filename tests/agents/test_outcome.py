@@ -53,7 +53,7 @@ def test_a_signal_is_an_error_that_names_it():
         (errno.ENOMEM, 1, OperationStatus.ERROR),
     ],
 )
-def test_what_could_not_begin_says_why(number: int, rc: int, status: OperationStatus):
+def test_failed_spawn_reports_its_reason(number: int, rc: int, status: OperationStatus):
     outcome = outcome_of("ocf", "start", Exit(errno=number))
     assert (outcome.rc, outcome.status) == (rc, status)
     absent = number in (errno.ENOENT, errno.ENOTDIR)
@@ -101,7 +101,7 @@ def test_any_output_gives_a_printable_reason(standard: str, stderr: bytes):
     assert outcome_of(standard, "start", Exit(code=1, stderr=text)).reason.isprintable()
 
 
-def test_what_hung_is_told_with_what_it_was_doing():
+def test_timeout_reports_what_the_agent_was_doing():
     """The evidence stays on the node, which may be fenced for it; the reason is told to all."""
     evidence = (
         "10 /bin/sh /usr/lib/ocf/resource.d/heartbeat/Filesystem stop: sleeping\n"

@@ -90,7 +90,7 @@ def test_a_resource_is_made_and_changed(cluster: Collection):
     assert not cluster.run("resource", **task)["changed"]
 
 
-def test_what_an_operator_disabled_stays_so(cluster: Collection):
+def test_resource_that_an_operator_disabled_stays_disabled(cluster: Collection):
     cluster.run("resource", id="c", agent="ocf:pacemaker:Dummy", force=True)
     cluster.run("resource", id="c", state="disabled")
     cluster.run("resource", id="a", state="disabled")

@@ -91,7 +91,7 @@ def test_deep_nesting_is_refused() -> None:
         (b"<cib><nodes/>words</cib>", "cib-text"),
     ),
 )
-def test_what_is_no_cib_is_refused_with_one_finding(text: bytes, expected: str) -> None:
+def test_document_that_is_not_a_cib_is_refused_with_one_finding(text: bytes, expected: str) -> None:
     assert code(text) == expected
 
 

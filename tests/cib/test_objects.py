@@ -46,7 +46,7 @@ def test_unknown_attributes_and_children_ride_along() -> None:
     assert canon(PrimitiveDefinition.from_xml(element).to_xml()) == canon(element)
 
 
-def test_what_is_written_is_read_as_the_same_value() -> None:
+def test_written_object_reads_back_equal() -> None:
     value = PrimitiveDefinition.from_xml(parsed(PRIMITIVE))
     assert PrimitiveDefinition.from_xml(value.to_xml()) == value
 

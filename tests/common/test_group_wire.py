@@ -32,9 +32,7 @@ def body_of(packed: bytes) -> bytes:
 
 
 @given(ids, names, payloads, some.booleans())
-def test_what_is_said_to_a_group_is_read_as_it_was_said(
-    id: int, group: str, payload: bytes, safe: bool
-):
+def test_group_message_reads_back_unchanged(id: int, group: str, payload: bytes, safe: bool):
     sent = GroupSend(group, payload, safe)
     body = body_of(pack_send(id, sent))
     assert not is_json(body)

@@ -60,7 +60,7 @@ def test_scrambled_text_is_read_or_refused(seed: int) -> None:
 
 
 @pytest.mark.parametrize("seed", range(60))
-def test_what_random_texts_define_is_printed_and_reads_the_same(seed: int) -> None:
+def test_random_definitions_print_and_read_back_equal(seed: int) -> None:
     workspace = Workspace(unseal(Cib.from_bytes(NODES)))
     try:
         workspace.define(read(Language(Random(seed)).text()), replace=True)
@@ -79,7 +79,7 @@ def test_what_random_texts_define_is_printed_and_reads_the_same(seed: int) -> No
 
 
 @needs_scheduler_cases
-def test_what_is_printed_reads_back_into_the_same_document() -> None:
+def test_printed_configuration_reads_back_into_the_same_document() -> None:
     """Every document that the field's tests have, whole."""
     for path in sorted(SCHEDULER_CASES.glob("xml/*.xml"))[::25]:
         root = unseal(Cib.from_bytes(path.read_bytes()))

@@ -14,7 +14,7 @@ from tests.outside import SCHEDULER_CASES, needs_scheduler_cases
 
 @needs_scheduler_cases
 @pytest.mark.skipif(not THEIRS.exists(), reason="needs the schema of pacemaker")
-def test_what_the_field_refuses_is_refused_and_what_it_accepts_fits() -> None:
+def test_our_schema_refuses_and_accepts_the_same_as_pacemakers() -> None:
     schema = etree.RelaxNG(etree.parse(THEIRS))
     documents = list(good_documents(SCHEDULER_CASES / "xml", schema))[::10]
     random = Random(11)

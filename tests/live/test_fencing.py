@@ -256,7 +256,7 @@ BAD_ENDS = {
 }
 
 
-def test_an_agent_that_ends_badly_fences_nobody_and_the_reason_is_told_without_secrets(
+def test_an_agent_that_ends_badly_fences_nobody_and_the_reason_is_reported_without_secrets(
     cluster: Powered,
 ):
     victim = other(cluster)

@@ -82,7 +82,7 @@ def test_a_fresh_document_with_fencing_is_accepted(cluster: Cluster, tmp_path: P
     assert theirs(cluster, tmp_path) == ours(cluster)
 
 
-def test_what_runs_is_seen_alike(cluster: Cluster, tmp_path: Path):
+def test_running_resources_are_the_same_in_both_tools(cluster: Cluster, tmp_path: Path):
     cluster.web()
     cluster.pcsx("resource create d ocf:pacemaker:Dummy op monitor interval=5s clone --wait=30")
     seen = ours(cluster)

@@ -160,7 +160,7 @@ def kill_all(cluster: Cluster) -> None:
         start_again(cluster, machine)
 
 
-def test_what_clients_see_through_kills_and_cuts_is_one_order_of_changes(
+def test_history_is_linearizable_through_kills_and_partitions(
     cluster: Cluster, figure: Callable[[str, str, float | str], None]
 ):
     cluster.wait_online(3)

@@ -214,7 +214,7 @@ def test_a_flood_of_forged_announcements_changes_nothing(three: Cluster):
     assert "forged" not in three.pcsx("status").out
 
 
-def test_who_is_left_out_for_a_one_way_link_is_told_why(three: Cluster):
+def test_node_left_out_for_a_one_way_link_reports_why(three: Cluster):
     at_rest(three)
     one, other = three.lab.machines[1:]
     sizes = {machine.name: len(log_of(machine)) for machine in three.lab.machines}

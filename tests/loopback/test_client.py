@@ -41,7 +41,7 @@ def test_as_many_requests_are_under_way_as_the_window_says_and_each_has_its_own_
         assert isinstance(answer, PcsxError) or answer["prefix"] == request.prefix
 
 
-def test_a_daemon_that_goes_away_is_told_in_the_midst_of_many_requests(tmp_path: Path):
+def test_a_daemon_that_goes_away_is_reported_in_the_midst_of_many_requests(tmp_path: Path):
     def talk(end: socket.socket) -> None:
         end.sendall(pack({"id": heard(end)["id"], "ok": {}}))
         for _ in range(4):

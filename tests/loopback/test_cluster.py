@@ -36,7 +36,7 @@ def test_without_a_fence_device_nothing_starts_and_create_says_both_ways_out(clu
     assert resource["nodes"] == []
 
 
-def test_a_daemon_told_to_end_leaves_in_good_order(cluster: Daemons):
+def test_terminated_daemon_leaves_cleanly(cluster: Daemons):
     daemon = cluster["n3"].daemon
     assert daemon is not None
     daemon.send_signal(signal.SIGTERM)
@@ -84,7 +84,7 @@ def test_every_acknowledged_write_outlives_kill_9_of_all_daemons(cluster: Daemon
     assert [name for name in names if f'"{name}"' not in text] == []
 
 
-def test_a_socket_where_nobody_listens_is_told_plainly(daemons: Daemons):
+def test_a_socket_where_nobody_listens_is_reported_plainly(daemons: Daemons):
     ran = daemons.run("n1", "status")
     assert ran.returncode == 5
     assert "Traceback" not in ran.stderr and daemons["n1"].socket in ran.stderr

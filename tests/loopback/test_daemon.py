@@ -101,7 +101,9 @@ def test_a_setting_comes_from_the_file_the_environment_and_options_in_rising_ord
         ("name = \n", "Invalid value"),
     ],
 )
-def test_wrong_settings_are_told_and_the_exit_status_is_2(text: str, message: str, tmp_path: Path):
+def test_wrong_settings_are_reported_and_the_exit_status_is_2(
+    text: str, message: str, tmp_path: Path
+):
     file = tmp_path / "pcsx.toml"
     file.write_text(text)
     running = daemon(tmp_path, "--config", str(file))
@@ -121,7 +123,7 @@ def test_a_new_node_waits_for_an_address_that_comes_late(tmp_path: Path):
         assert running.wait(60) == 0
 
 
-def test_a_port_that_is_taken_is_told(tmp_path: Path):
+def test_a_port_that_is_taken_is_reported(tmp_path: Path):
     with socket.socket() as other:
         other.bind(("127.77.1.3", 5450))
         other.listen()
@@ -131,7 +133,7 @@ def test_a_port_that_is_taken_is_told(tmp_path: Path):
     assert "127.77.1.3" in out and "in use" in out and "Traceback" not in out
 
 
-def test_an_unknown_option_is_told_and_the_exit_status_is_64(tmp_path: Path):
+def test_an_unknown_option_is_reported_and_the_exit_status_is_64(tmp_path: Path):
     running = daemon(tmp_path, "--nonsense", "1")
     out, _ = running.communicate(timeout=60)
     assert running.returncode == 64 and "--nonsense" in out

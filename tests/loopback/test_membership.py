@@ -44,7 +44,7 @@ def test_all_nodes_are_stopped_and_started_from_one(cluster: Daemons):
 
 
 @pytest.mark.slow
-def test_a_node_whose_daemon_does_not_run_is_told_as_such(cluster: Daemons):
+def test_a_node_whose_daemon_does_not_run_is_reported_as_such(cluster: Daemons):
     cluster.nodes.strike(cluster["n3"])
     cluster.until_online("n1", 2)
     ran = cluster.run("n1", "cluster", "start", "n3")
@@ -160,7 +160,7 @@ def test_destroying_all_returns_when_every_node_has_forgotten_the_cluster(cluste
 
 
 @pytest.mark.slow
-def test_a_replaced_machine_is_told_how_it_takes_the_place_of_the_old_one(cluster: Daemons):
+def test_replacement_machine_gets_instructions_to_take_the_old_ones_place(cluster: Daemons):
     done(cluster, "n1", "property", "set", "stonith-enabled=false")
     cluster.nodes.strike(cluster["n3"])
     cluster.until_online("n1", 2)

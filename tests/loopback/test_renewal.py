@@ -21,7 +21,7 @@ def wait_for_text(daemons: Daemons, at: str, pattern: str, tries: int = 300) -> 
     raise AssertionError(f"{at} never logged {pattern}\n{daemons.logs()}")
 
 
-def test_a_lone_survivor_begins_anew_and_the_others_come_over(cluster: Daemons):
+def test_lone_survivor_forces_a_new_cluster_and_the_others_rejoin(cluster: Daemons):
     for name in ("n2", "n3"):
         cluster[name].kill()
     asked = cluster.run("n1", "cluster", "force-new")

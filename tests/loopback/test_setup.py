@@ -61,7 +61,7 @@ def test_ctrl_c_undoes_a_cluster_that_waits_for_its_last_node(daemons: Daemons):
 
 
 @pytest.mark.slow
-def test_a_node_that_is_not_there_is_told_and_the_others_stay_free(daemons: Daemons):
+def test_a_node_that_is_not_there_is_reported_and_the_others_stay_free(daemons: Daemons):
     daemons.start("n1", "n2")
     message = refused(daemons, *daemons.words())
     address = daemons["n3"].address
@@ -72,7 +72,7 @@ def test_a_node_that_is_not_there_is_told_and_the_others_stay_free(daemons: Daem
     sound(daemons)
 
 
-def test_a_wrong_key_is_told_and_the_others_stay_free(daemons: Daemons):
+def test_a_wrong_key_is_reported_and_the_others_stay_free(daemons: Daemons):
     daemons.start("n1", "n2")
     daemons.start_with_another_key("n3")
     message = refused(daemons, *daemons.words())
@@ -82,12 +82,12 @@ def test_a_wrong_key_is_told_and_the_others_stay_free(daemons: Daemons):
 
 
 @pytest.mark.slow
-def test_a_node_in_a_cluster_is_told(cluster: Daemons):
+def test_a_node_in_a_cluster_is_reported(cluster: Daemons):
     message = refused(cluster, *cluster.words())
     assert "n1 already belongs to cluster" in message
 
 
-def test_faults_of_the_request_are_told_at_once(daemons: Daemons):
+def test_faults_of_the_request_are_reported_at_once(daemons: Daemons):
     daemons.start("n1")
     message = refused(daemons, "n1=127.0.0.1", "n1=127.0.0.1", "n2=127.0.0.2:x")
     assert "node n1 is listed twice" in message
@@ -95,7 +95,7 @@ def test_faults_of_the_request_are_told_at_once(daemons: Daemons):
     assert "'127.0.0.2:x' is not a valid address for n2" in message
 
 
-def test_loopback_for_some_only_is_told(daemons: Daemons):
+def test_loopback_for_some_only_is_reported(daemons: Daemons):
     daemons.start("n1")
     message = refused(daemons, *daemons.words("n1"), "n2=192.0.2.2")
     assert "a loopback address that other nodes cannot reach" in message

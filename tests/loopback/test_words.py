@@ -41,7 +41,7 @@ def test_a_ticket_lets_run_what_needs_it_and_outlives_a_restart_of_the_node(clus
 
 
 @pytest.mark.slow
-def test_what_the_cluster_does_by_itself_says_so_and_ends_with_0(cluster: Daemons, tmp_path: Path):
+def test_command_for_something_automatic_says_so_and_exits_with_0(cluster: Daemons, tmp_path: Path):
     for words in (
         "cluster sync",
         "cluster sync corosync",

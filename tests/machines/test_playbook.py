@@ -75,7 +75,7 @@ def test_blank_machines_become_a_fenced_service(
     machines.connect(WEB, 80).close()
 
 
-def test_the_role_installs_the_one_file_without_apt(binary: Path, tmp_path: Path):
+def test_role_installs_the_standalone_binary_without_apt(binary: Path, tmp_path: Path):
     with Machines(1, "onefile", light=True) as machines:
         machines.run("n1", "rm /usr/bin/apt /usr/bin/apt-get /usr/bin/dpkg")
         site = Site(machines, binary, tmp_path)

@@ -133,7 +133,7 @@ def test_a_replica_without_its_directory_is_copied_and_a_foreign_one_is_kept(
     cluster.run(f"mv {DATA} {DATA}.foreign && pcsx resource cleanup db", node)
 
 
-def test_a_replica_with_a_damaged_log_is_copied_anew_whatever_its_language(
+def test_a_replica_with_a_damaged_log_is_copied_again_whatever_its_language(
     database: Database, writer: Writer
 ):
     node = others(database, database.primary())[0]

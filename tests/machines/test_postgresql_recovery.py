@@ -12,7 +12,7 @@ __all__ = ["database", "writer"]
 pytestmark = pytest.mark.live
 
 
-def test_replica_promoted_by_hand_is_kept_until_it_is_told_to_rejoin(
+def test_replica_promoted_by_hand_is_kept_until_a_rejoin_is_requested(
     database: Database, writer: Writer
 ):
     primary = database.primary()

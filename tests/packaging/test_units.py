@@ -112,7 +112,7 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
         subprocess.run([str(RIG), "kill", str(place)], check=False)
 
 
-def test_what_resources_need_is_started_before_the_cluster(node: Node):
+def test_dependencies_of_resources_start_before_the_cluster(node: Node):
     assert node.run("systemctl is-active storage") == "active"
 
 
@@ -231,7 +231,7 @@ def test_removal_is_aborted_if_the_daemon_or_a_resource_still_runs(node: Node, t
         node.run("pcsx status --wait=60 || :; pcsx resource cleanup --wait=60")
 
 
-def test_what_resources_need_is_stopped_after_them(node: Node):
+def test_dependencies_of_resources_stop_after_them(node: Node):
     node.run(f"until pcsx status --json | grep -q '{RUNS}'; do sleep 1; done")
     node.run(f"test -e {STATE}; systemctl --no-block poweroff")
     mark = node.place / "share/stopped"

@@ -254,7 +254,7 @@ def test_a_hostile_document_gives_a_decision_or_a_message(
     assert status == 0 or "Error: " in printed.err
 
 
-def test_instances_are_limited_and_the_limit_is_told() -> None:
+def test_instances_are_limited_and_the_limit_is_reported() -> None:
     plan = schedule(Cib.from_bytes(document(counted(10**9)).encode()), NOON)
     starts = [action for action in plan.actions if action.task == "start" and action.instance]
     assert len(starts) <= INSTANCES_MAX
@@ -262,7 +262,7 @@ def test_instances_are_limited_and_the_limit_is_told() -> None:
     assert REPLICAS_MAX < INSTANCES_MAX
 
 
-def test_a_container_within_itself_is_ignored_and_told() -> None:
+def test_a_container_within_itself_is_ignored_and_reported() -> None:
     plan = schedule(Cib.from_bytes(DOCUMENTS["containers in each other"].encode()), NOON)
     assert [notice for notice in plan.notices if "The container setting of" in notice] != []
     assert any(action.key == "A_start_0" for action in plan.actions)
@@ -306,7 +306,9 @@ def steps(monkeypatch: pytest.MonkeyPatch) -> Counter[str]:
 
 @pytest.mark.sample(4)
 @pytest.mark.parametrize("name", TIED)
-def test_wishes_are_not_followed_for_ever_and_that_is_told(name: str, steps: Counter[str]) -> None:
+def test_search_through_preferences_is_bounded_and_reports_that(
+    name: str, steps: Counter[str]
+) -> None:
     resources, colocations = TIED[name]
     plan = schedule(Cib.from_bytes(DOCUMENTS[name].encode()), NOON)
     assert [notice for notice in plan.notices if "Too many colocations" in notice] != []
@@ -318,16 +320,14 @@ def test_wishes_are_not_followed_for_ever_and_that_is_told(name: str, steps: Cou
     )
 
 
-def test_wishes_of_a_few_are_followed_on_every_way() -> None:
+def test_few_preferences_are_followed_along_every_path() -> None:
     names = [f"r{number}" for number in range(6)]
     crowd = document("".join(map(primitive, names)), everybody(names, "5"))
     assert schedule(Cib.from_bytes(crowd.encode()), NOON).notices == ()
 
 
 @pytest.mark.parametrize("tie", ["group", "orders", "colocations", "circle"])
-def test_what_hangs_together_at_length_is_decided_in_few_steps(
-    tie: str, steps: Counter[str]
-) -> None:
+def test_long_chain_of_dependencies_is_decided_in_few_steps(tie: str, steps: Counter[str]) -> None:
     names = [f"r{number}" for number in range(250)]
     primitives = [primitive(name) for name in names]
     constraints = {

@@ -77,7 +77,7 @@ def _copied(cib: Cib) -> set[str]:
     }
 
 
-def test_what_runs_somewhere_is_ended_there_before_it_starts() -> None:
+def test_running_resource_is_stopped_before_it_starts_elsewhere() -> None:
     judged = 0
     for seed in (*range(300), *range(RICH, RICH + 60)):
         cib = random_cib(seed)
@@ -111,7 +111,7 @@ def _ran_on_the_lost(cib: Cib) -> set[str]:
     } - _copied(cib)
 
 
-def test_what_a_lost_node_ran_is_started_after_it_is_fenced() -> None:
+def test_resource_of_a_lost_node_starts_after_the_fencing() -> None:
     judged = 0
     for seed in (*range(300), *range(RICH, RICH + 60)):
         cib = random_cib(seed)
@@ -125,7 +125,7 @@ def test_what_a_lost_node_ran_is_started_after_it_is_fenced() -> None:
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_what_was_carried_out_soon_leaves_nothing_to_do(seed: int) -> None:
+def test_executed_transitions_soon_leave_nothing_to_do(seed: int) -> None:
     cib = random_cib(seed)
     for _ in range(4):  # a probe may find what must be moved, a monitor follows a probe
         plan = schedule(cib, NOON)

@@ -110,7 +110,7 @@ def test_undoing_an_older_change_keeps_later_ones(shell: Shell) -> None:
     assert shell.ids("primitive") == ["b"]
 
 
-def test_what_was_changed_since_is_not_undone(shell: Shell) -> None:
+def test_object_that_was_changed_since_is_not_undone(shell: Shell) -> None:
     shell.must("property set batch-limit=3", "property set batch-limit=4")
     ran = shell("undo 2")
     assert ran.status == 3

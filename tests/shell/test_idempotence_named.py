@@ -24,7 +24,7 @@ C = "resource create c ocf:test:Service path=/c"
         "resource meta a migration-threshold=3",
     ],
 )
-def test_what_others_set_is_no_difference_and_stays(shell: Shell, more: str):
+def test_attributes_that_others_set_are_no_difference_and_stay(shell: Shell, more: str):
     shell.must(A, more)
     before = shell.path.read_bytes()
     shell.must(f"{A} --idempotent", f"{A} --idempotent --update")

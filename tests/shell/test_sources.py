@@ -42,7 +42,7 @@ def _state(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PCSX_STATE", str(tmp_path.parent / f"{tmp_path.name}-state"))
 
 
-def test_what_others_changed_in_the_file_meanwhile_stays(file: Path) -> None:
+def test_concurrent_changes_to_the_file_are_kept(file: Path) -> None:
     source = FileSource(str(file))
     base = source.cib()
     file.write_bytes(EMPTY.replace(b'uname="n2"', b'uname="n3"'))

@@ -57,28 +57,35 @@ def main(words: list[str] | None = None) -> int:
     """Do what the arguments say; return 1 if any run fails, including a recorded one."""
     parser = build_parser()
     given = parser.parse_args(words)
+
     if given.soak is not None:
         hours, count = [*given.soak, 3][:2]
         return soak(float(hours), int(count), given.profile)
+
     if complete(given.wanted) is None:
         parser.error(f"no scenario can have all of {', '.join(given.wanted)}")
+
     results = Results(given.results)
     new = _new_jobs(given)
     try:
         repeated = [_replayed(name, results) for name in given.replay]
     except OSError as error:
         parser.error(f"{error.filename} is neither a recorded run nor a readable file")
+
     jobs = new + repeated
     if not jobs and not results.by_name:
         parser.error("nothing to run; give a seed, a range of seeds, --enumerate or --replay")
+
     if given.shrink:
         if len(jobs) != 1 or jobs[0].model:
             parser.error("--shrink needs exactly one scenario")
         return _shrink(jobs[0])
+
     if len(jobs) == 1 and given.last is None:
         results.add(result := run_job(jobs[0], is_verbose=True))
         print(f"{jobs[0].name}: {result.failure or 'passed'} ({result.cpu_s} s)")
         return int(bool(result.failure))
+
     if given.failed:
         repeated += [result.job for result in results.failed]
     _run([*repeated, *(job for job in new if job.name not in results.by_name)], results, given.jobs)

@@ -1,4 +1,4 @@
-"""Machines with an address of their own, which need not be their node's: copies, and moved ones."""
+"""Machines whose address differs from their node's: clones, and machines that have moved."""
 
 from __future__ import annotations
 

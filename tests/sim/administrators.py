@@ -1,4 +1,4 @@
-"""Administrators: people and scripts that change a cluster while other things go wrong in it.
+"""Simulated administrators who change a cluster while faults occur.
 
 Each deed is drawn by the seed: what, from which node, at which moment. Several may come at once. An
 administrator is careless but honest: a machine is called off only while it has no power, and its
@@ -42,9 +42,9 @@ from tests.sim.cluster_faults import Scene, set_standby
 from tests.sim.machine import Disk, Machine
 
 MACHINES_MAX: Final = 7
-"""No more machines than that come to be in one run."""
+"""The most machines that a run may have."""
 ANSWER_MS: Final = 150_000
-"""So much later each request must have been answered, if its daemon still runs."""
+"""The time within which a request must be answered, if its daemon keeps running."""
 OFTEN: Final = 200
 PUSHED: Final = ("resources", "constraints")
 """The sections that are taken from an old document when it is pushed."""
@@ -69,7 +69,7 @@ class Administrators:
         self.cluster = scene.cluster
         self._asked: list[_Asked] = []
         self._olds: list[Any] = []
-        """Documents that somebody has fetched and not given back."""
+        """CIBs that were fetched and have not been pushed back yet."""
         self._subnets = 20
         self._names = 0
 
@@ -98,7 +98,7 @@ class Administrators:
         return self.chance.choice(inside) if inside else None
 
     def rename_machines(self) -> None:
-        """Have each machine called what the cluster calls its node, as `pcsx.toml` there says."""
+        """Give each machine the name that the cluster has for its node, as in `pcsx.toml`."""
         config = self.config
         for machine in self.cluster.ring_machines():
             if config is not None and not machine.disk.blank:
@@ -122,7 +122,7 @@ class Administrators:
         self._asked.append(_Asked(call, machine, machine.boots, self.cluster.now_ms))
 
     def then(self, call: Call | None, act: Callable[[Call], None], within_ms: int = 60_000) -> None:
-        """Do *act* once *call* has its last answer, unless that takes too long."""
+        """Call *act* once *call* has its final reply, unless that takes too long."""
         if call is None or within_ms <= 0 or self.scene.over:
             return
         if call.done:
@@ -145,13 +145,13 @@ class Administrators:
 
     @property
     def all_answered(self) -> bool:
-        """Return whether nobody waits for an answer."""
+        """Return whether no request is waiting for a reply."""
         return not self._waiting()
 
     # --- what they do -----------------------------------------------------------------------------
 
     def act(self) -> None:
-        """Do one thing now."""
+        """Take one random action."""
         deed = self.chance.choice(DEEDS)
         self.scene.note(f"administrator: {deed.__name__.strip('_')}")
         deed(self)
@@ -183,7 +183,7 @@ class Administrators:
         self._when_done(self.ask(ClusterToken()), enter)
 
     def _when_done(self, call: Call | None, act: Callable[[Call], None]) -> None:
-        """Do *act* once *call* has its last answer, in peace too."""
+        """Call *act* once *call* has its final reply, even after the faults have ended."""
         if call is not None and call.done:
             act(call)
         elif call is not None and call.machine in self.scene.within():
@@ -214,7 +214,7 @@ class Administrators:
         return own in {other.disk.identity or identity_of(other.id) for other in others}
 
     def _remove(self) -> None:
-        """Take a node out, in good order or by force, also while it comes back."""
+        """Remove a node, cleanly or by force, possibly while it is rejoining."""
         machine = self._node()
         config = self.config
         if machine is None or config is None or len(config.nodes) < 3:
@@ -299,7 +299,7 @@ class Administrators:
             self.ask(NodeKeyRotate(machine.name))
 
     def _vote(self) -> None:
-        """Change how votes are counted, also to what cannot be."""
+        """Change quorum options or votes, possibly to invalid values."""
         machine = self._node()
         chance = self.chance
         if machine is None:
@@ -370,7 +370,7 @@ class Administrators:
         self._commit(machine, now, now.edited(put_back))
 
     def _idle(self) -> None:
-        """Empty a node or give it work again, or take all out of the cluster's hands and back."""
+        """Turn a node's standby or the cluster's maintenance mode on or off."""
         chance = self.chance
         if chance.random() < 0.5:
             name = chance.choice([machine.name for machine in self.cluster.ring_machines()])
@@ -386,7 +386,7 @@ class Administrators:
         self.ask(Cleanup())
 
     def _confirm(self) -> None:
-        """Vouch that a machine is off, and switch it on later."""
+        """Confirm that a machine is off, and power it on later."""
         machine = self._node()
         if machine is None:
             return
@@ -437,9 +437,10 @@ class Administrators:
     # --- in the end -------------------------------------------------------------------------------
 
     def tidy(self) -> None:
-        """Have all machines run as nodes of the cluster, those too that were removed."""
+        """Make every machine a running cluster node again, including the removed ones."""
         self._separate_copies()
         self.rename_machines()
+
         for machine in self.cluster.ring_machines():
             node = machine.node
             if machine.disk.blank:
@@ -453,6 +454,7 @@ class Administrators:
                 and node.life_cycle.stopped_config is not None
             ):
                 self.ask(NodeStart(), machine)
+
         for machine in self._waiting_machines:
             others = {each.name for each in self._members if each is not machine}
             if machine.name in others:  # it was in the cluster once, and another has its name now
@@ -466,6 +468,7 @@ class Administrators:
                     self.cluster.kill(machine.id)
             if not machine.is_up:
                 self.cluster.boot(machine.id)
+
         waiting = [
             m
             for m in self._waiting_machines
@@ -475,7 +478,7 @@ class Administrators:
             self._join_anew(waiting[0])
 
     def _separate_copies(self) -> None:
-        """Of machines that are the same node, have all but one begin anew, with empty disks."""
+        """Where several machines are the same node, wipe the disks of all but one."""
         nodes: set[int] = set()
         for machine in self.cluster.ring_machines():
             if not machine.disk.blank and machine.node_id in nodes:

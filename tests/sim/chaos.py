@@ -42,7 +42,7 @@ class Chaos:
         return {name for name in names if TRAITS[name].evidence in ("", *self.cluster.observed)}
 
     def run(self) -> Cluster:
-        """Run to the end; any violation is raised with the end of the story."""
+        """Run to the end. A violation is raised with the last lines of the trace."""
         try:
             self._start()
             for step in self.scenario.steps:
@@ -90,15 +90,18 @@ class Chaos:
         scene.chance = step.random(self.scenario.seed)
         scene.target = step.target
         scene.reaches_remotes = event.reaches_remotes
+
         for feature in self._features:
             if feature.before_step is not None:
                 feature.before_step(scene, step.number)
+
         scene.note(f"step {step.number}: {'undo ' if step.is_undo else ''}{step.event}")
         activity = cluster.activity
         if step.is_undo:
             event.undo(scene)
         elif event.act(scene) is not False and cluster.activity != activity:
             self._effective_events.add(event.name)
+
         for feature in self._features:
             if feature.after_step is not None:
                 feature.after_step(scene, step.number)

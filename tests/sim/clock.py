@@ -1,4 +1,4 @@
-"""A machine's clocks: how they differ from the world's, drift, jump and stand still."""
+"""A machine's clocks, which can have an offset, drift, jump and freeze."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ START: Final = datetime(2030, 1, 1, 12, tzinfo=UTC)
 
 
 class Clock:
-    """Shows *offset_ms* more than the world at first, and *rate* milliseconds for each of its."""
+    """A clock that starts *offset_ms* ahead of simulated time, and runs at *rate*."""
 
     __slots__ = ("_at_ms", "_now", "_rate", "_shown_ms", "_start")
 
@@ -24,7 +24,7 @@ class Clock:
         self._now = Now(-1, START)
 
     def shows(self, world_ms: int) -> int:
-        """Return what it shows at *world_ms*."""
+        """Return its reading at the simulated time *world_ms*."""
         if world_ms <= self._at_ms:
             return int(self._shown_ms)
         if self._rate == 1.0:
@@ -39,29 +39,29 @@ class Clock:
         return self._now
 
     def when(self, shown_ms: int) -> int:
-        """Return the first moment of the world at which it shows *shown_ms*."""
+        """Return the first simulated time at which it reads *shown_ms*."""
         if self._rate == 1.0:
             return shown_ms - int(self._shown_ms) + self._at_ms
         moment = self._at_ms + ceil((shown_ms - self._shown_ms) / self._rate)
         return moment if self.shows(moment) >= shown_ms else moment + 1
 
     def stand(self, world_ms: int, for_ms: int) -> None:
-        """Stand still until *for_ms* from now, as in a machine that its hypervisor pauses."""
+        """Freeze for *for_ms*, as in a machine that its hypervisor pauses."""
         self._shown_ms += max(0, world_ms - self._at_ms) * self._rate
         self._at_ms = max(self._at_ms, world_ms + for_ms)
         self._now = Now(-1, START)
 
     def resume(self, world_ms: int) -> None:
-        """End a standstill: the machine was switched off, and runs again."""
+        """End a freeze early."""
         self._at_ms = min(self._at_ms, world_ms)
         self._now = Now(-1, START)
 
     def set_right(self, world_ms: int) -> None:
-        """Have the wall clock show the world's time."""
+        """Set the wall clock to the simulated time."""
         self._start = START + timedelta(milliseconds=world_ms - self.shows(world_ms))
         self._now = Now(-1, START)
 
     def jump(self, seconds: int) -> None:
-        """Set the wall clock forward or back; the other one knows nothing of it."""
+        """Set the wall clock forward or back. The monotonic clock is not affected."""
         self._start += timedelta(seconds=seconds)
         self._now = Now(-1, START)

@@ -1,7 +1,7 @@
-"""Whole clusters in one thread under virtual time: hearts, nodes, disks, agents and the network.
+"""Simulates whole clusters in one thread: daemons, disks, agents and the network.
 
-A heap of events stands for the world and a seed decides all chance, so the same seed gives the same
-run, byte for byte. After every step the invariants are judged (`judge.py`).
+Events wait on a heap in virtual time, and all randomness comes from one seed, so the same seed
+gives the same run. The invariants in `judge.py` are checked after every step.
 """
 
 from __future__ import annotations
@@ -86,7 +86,7 @@ from tests.sim.witness import SimulatedWitness
 PSK: Final = bytes(range(32))
 NEVER_MS: Final = 1 << 62
 TICKS_AT_ONCE_MAX: Final = 1000
-"""More ticks of one part in one millisecond come from a deadline that never passes."""
+"""More ticks than this in one millisecond mean that a deadline is never cleared."""
 OPERATOR_MS: Final = 5_000
 """When an operator switches on a machine that an abandoned fencing left without power."""
 Handler = Callable[[Machine, Any], None]
@@ -99,7 +99,7 @@ HOST: Final = Host(ocf_root="/nowhere", python="python3")
 
 @dataclass
 class Call:
-    """A client's request and what came of it."""
+    """A client's request and its replies."""
 
     machine: int
     request: dict[str, Any]
@@ -110,7 +110,7 @@ class Call:
 
     @property
     def ok(self) -> dict[str, Any] | None:
-        """Return the answer, if it came and is none of an error."""
+        """Return the result, or None if the call is unfinished or has failed."""
         return self.replies[-1].get("ok") if self.done else None
 
 
@@ -152,7 +152,7 @@ class Cluster(Provisioning):
         watchdog_ms: int = 0,
         links: int = 1,
     ) -> None:
-        """Make *count* machines of one founded cluster, with *resources* in its document (XML)."""
+        """Create a cluster of *count* machines. *resources* and *constraints* are XML."""
         self.random = Random(seed)
         self.psk = PSK
         self.watchdog_ms = watchdog_ms
@@ -163,6 +163,8 @@ class Cluster(Provisioning):
         self.hardware: dict[int, FencingHardware] = {}
         """The machines whose hardware differs from that of the others."""
         self.faults = faults or Faults()
+
+        # Every disk starts with a snapshot of the same cluster, as after a setup.
         self.config = replace(configuration(count, profile, links), options=tuple(sorted(options)))
         names = [(str(node.id), str(node.name)) for node in self.config.nodes]
         cib = first_document("sim", "c" * 32, names, properties=properties)
@@ -175,6 +177,7 @@ class Cluster(Provisioning):
             for node in self.config.nodes
         }
         self.machines = Machines(machines)
+
         self.now_ms = 1000
         self.trace: list[str] = []
         self.network = Network(Random(f"network {seed}"))
@@ -183,6 +186,7 @@ class Cluster(Provisioning):
         self.hung_workers: set[str] = set()
         """The machines whose worker does not answer its next plan."""
         self.calls: dict[tuple[int, int], Call] = {}
+
         self.judge = Judge(self)
         self.remote_judge = RemoteJudge(self)
         self.containers = Containers(self)
@@ -190,12 +194,14 @@ class Cluster(Provisioning):
         self.delays_ms = self.scripted_agents.delays_ms
         self.agent_models: list[AgentModel] = [self.scripted_agents, self.containers]
         self.witness: SimulatedWitness | None = None
+
         self.credentials: dict[int, bytes] = {}
-        """What the disk of each remote node says of its place."""
+        """The stored credentials of each remote node."""
         self.unpowered: set[int] = set()
         """Machines that have no power, whatever a switch does."""
         self.guests: dict[str, Machine] = {}
         """Machines that have power while a resource with this id runs."""
+
         self.observers: list[Callable[[Machine], None]] = []
         """Called after each step of a daemon."""
         self.observed: set[str] = set()
@@ -207,40 +213,42 @@ class Cluster(Provisioning):
         self.migration_failures: dict[str, str] = {}
         """How the present migration of each service fails; empty if it succeeds."""
         self.disturbances = 0
-        """How often anything was done to a machine or the network that nodes must get over."""
+        """Counts the faults and restarts that the cluster has had to recover from."""
         self.lost_disks: set[int] = set()
-        """The machines whose disks have lost what they had."""
+        """The machines whose disks have lost data."""
         self.upgrading: Random | None = None
-        """Whether each start may find another program installed, by this chance."""
+        """If set, each daemon start picks the previous or the new release at random."""
         self.spawn_hooks: list[Callable[[Machine, Invocation], bool]] = []
-        """Asked of each child that begins, until one answers that this was what it waited for."""
+        """Called for each agent that is spawned. A hook that returns True is removed."""
         self.trial_ms = 20
-        """How long the child takes that tests a machine's addresses."""
+        """How long the test of a machine's addresses takes."""
         self.power_poll_ms = 0
-        """How often daemons look whether to ask for the power of nodes, if not as they do."""
+        """Overrides the interval at which daemons poll power states; 0 keeps their own."""
+
         self._heap: list[tuple[int, int, Machine | None, int, str, Handler, Any]] = []
-        """When, in which order, in which boot of which machine's part, and what is to happen."""
+        """Pending events: (time, sequence, machine, boot, component, handler, event)."""
         self._order = 0
         self._clients = 0
         self._ticks: dict[str, dict[int, int]] = {"heart": {}, "node": {}}
-        """When the next tick of each part of each machine is on the heap, by the world's clock."""
+        """The simulated time of the scheduled tick, by component and machine."""
         self._dues: dict[str, dict[int, int | None]] = {"heart": {}, "node": {}}
-        """When each part wants it, by its own clock, as of its last step."""
+        """The deadline after the last step, on the machine's own clock."""
         self._at_once: dict[tuple[int, str], tuple[int, int]] = {}
-        """When each part last had a tick, and how many at that moment."""
+        """The time of each component's last tick, and the number of ticks at that time."""
+
         self._sources = {node.id: node.addresses for node in self.config.nodes}
         self._addresses = {
             address: node.id for node in self.config.nodes for address in node.addresses
         }
         self._storage = Storage(self)
         self._receivers = {id: [machine] for id, machine in self.machines.items()}
-        """Who gets what is sent to a node: its copies do, too."""
+        """The machines that receive a node's packets, including its clones."""
         self._set_clocks()
 
     # --- time -------------------------------------------------------------------------------------
 
     def _set_clocks(self) -> None:
-        """Give each machine a clock as wrong as the seed's faults say."""
+        """Give each machine a clock with a random offset, and the drift that the faults allow."""
         faults = self.faults
         chance = Random(self.random.getrandbits(64))
         for machine in self.machines.values():
@@ -250,13 +258,13 @@ class Cluster(Provisioning):
             machine.clock = Clock(offset_ms, rate, wall - timedelta(milliseconds=offset_ms))
 
     def at(self, delay_ms: int, act: Callable[[], None]) -> None:
-        """Do *act* in *delay_ms*."""
+        """Call *act* after *delay_ms*."""
         self._order += 1
         at_ms = self.now_ms + max(0, delay_ms)
         heapq.heappush(self._heap, (at_ms, self._order, None, 0, "", _call, act))
 
     def run(self, for_ms: int) -> None:
-        """Let *for_ms* pass."""
+        """Advance the simulation by *for_ms*."""
         until_ms = self.now_ms + for_ms
         heap = self._heap
         while heap and heap[0][0] <= until_ms:
@@ -273,7 +281,7 @@ class Cluster(Provisioning):
         self.now_ms = until_ms
 
     def until(self, true: Callable[[], bool], within_ms: int, step_ms: int = 50) -> int:
-        """Let time pass until *true*(); return how long it took; fails after *within_ms*."""
+        """Run until *true*() holds and return the time taken, or fail after *within_ms*."""
         began = self.now_ms
         while not true():
             assert self.now_ms - began < within_ms, f"not within {within_ms} ms\n{self.tail()}"
@@ -286,17 +294,17 @@ class Cluster(Provisioning):
         return self._order + len(self.trace)
 
     def tail(self, lines: int = 60) -> str:
-        """Return the end of the story."""
+        """Return the last lines of the trace."""
         return "\n".join(self.trace[-lines:])
 
     def log_line(self, machine: Machine, who: str, text: str) -> None:
-        """Add a line to the story."""
+        """Append a line to the trace."""
         self.trace.append(f"{self.now_ms:>8} {machine.name} {who} {text}")
 
     # --- machines ---------------------------------------------------------------------------------
 
     def clone(self, id: int, *, elsewhere: bool = False) -> Machine:
-        """Return a copy of machine *id* with its disk as it is now, off.
+        """Return a powered-off clone of machine *id*, with a copy of its present disk.
 
         It has the same addresses, unless it is *elsewhere*.
         """
@@ -326,7 +334,7 @@ class Cluster(Provisioning):
         self.log_line(machine, "sim", f"its address is {machine.host}")
 
     def add(self, identity: bytes = b"") -> Machine:
-        """Return a new machine in no cluster, off; *identity*: it was copied from another."""
+        """Return a new machine, off and in no cluster. An *identity* is a copied node key."""
         id = max(self.machines) + 1
         disk = Disk(Snapshot(0, 0, self.config, b""), blank=True, identity=identity)
         machine = self.machines[id] = Machine(id, f"n{id}", disk, powered=False)
@@ -337,13 +345,13 @@ class Cluster(Provisioning):
         return machine
 
     def remove_clone(self, machine: Machine) -> None:
-        """Take a copy away for good."""
+        """Remove a clone permanently."""
         self.power_off(machine.id)
         del self.machines[machine.id]
         self._receivers[machine.copies].remove(machine)
 
     def boot(self, *ids: int) -> None:
-        """Start the daemons of machines *ids*, of all where none is named."""
+        """Start the daemons of the machines *ids*, or of all machines by default."""
         for id in ids or tuple(self.machines):
             machine = self.machines[id]
             machine.powered = True
@@ -355,19 +363,24 @@ class Cluster(Provisioning):
         if machine.disk.failing:
             self._schedule_start(machine, 1000)
             return
+
         if self.upgrading is not None and machine.id not in self.credentials:
             releases = (PREVIOUS, NEW)
             machine.features = self.upgrading.choice(releases)
+
+        # Nothing that was under way survives into the new run.
         machine.hung_ms.clear()
         machine.children.clear()
         machine.pending.clear()
         for who in self._ticks:
             self._ticks[who].pop(machine.id, None)
+
         chance = Random(self.random.getrandbits(64))
         machine.heart = Heart(chance.randbytes, suites=CHEAP, features=machine.features)
         if machine.id in self.credentials:
             self._start_remote(machine, chance)
             return
+
         machine.direct = DirectPath(CHEAP)
         id = machine.copies or machine.id
         identity = machine.disk.identity or identity_of(id)
@@ -385,6 +398,7 @@ class Cluster(Provisioning):
             away=machine.disk.newest_config if machine.out else None,
             discovery=False,
         )
+
         self.log_line(machine, "sim", f"daemon starts, boot {machine.disk.hard.boot_counter}")
         effects = machine.node.begin(machine.clock.now(self.now_ms))
         self._on_member_created(machine)
@@ -428,7 +442,7 @@ class Cluster(Provisioning):
             power.late_ms = 1000 * (LATE_S + 1)
 
     def _pulse(self, machine: Machine) -> None:
-        """Tell the heart that the brain lives, as the world does where it has nothing to say."""
+        """Signal to the heart once a second that the brain is alive, as the event loop does."""
         self._step_heart(machine, heart_port.FromBrain((Pulse(),)))
         self._schedule_call(machine, 1000, lambda: self._pulse(machine))
 
@@ -442,16 +456,18 @@ class Cluster(Provisioning):
         self.at(delay_ms, again)
 
     def power_off(self, id: int) -> None:
-        """Cut the power: daemon and services end at once, what was not synced is lost."""
+        """Cut the power. The daemon and the services stop, and unsynced writes are lost."""
         machine = self.machines[id]
         self.log_line(machine, "sim", "power off")
-        # A prefix of what waits may have reached the disk: order is kept, completeness is not.
+
+        # Any prefix of the pending writes may have reached the disk.
         pending = list(machine.pending)
         whole = self.random.randint(0, len(pending))
         for order in pending[:whole]:
             machine.disk.write(order)
         for order in pending[whole : whole + 1]:
             machine.disk.write_hard(order)
+
         machine.powered = False
         self.migrating = {name: ends for name, ends in self.migrating.items() if id not in ends}
         machine.clock.resume(self.now_ms)
@@ -461,6 +477,7 @@ class Cluster(Provisioning):
         machine.saved_attributes = ""
         machine.start_records.clear()
         self._end_daemon(machine)
+
         for resource, guest in self.guests.items():
             if guest.id == id:  # what ran as the resource has ended
                 for machine in self.machines.values():
@@ -478,7 +495,7 @@ class Cluster(Provisioning):
         self.power_on(machine.id)
 
     def end_container(self, name: str) -> None:
-        """Have the first process of a container end."""
+        """Simulate the exit of a container's init process."""
         for machine in self.machines.values():
             machine.services.pop(name, None)
         self._follow_hosts()
@@ -502,15 +519,15 @@ class Cluster(Provisioning):
         self.deliver(self.machines[id], events.Terminate())
 
     def panic(self, id: int) -> None:
-        """Have the kernel panic: all ends as without power, and the crash kernel tells of it."""
+        """Simulate a kernel panic: a power cut after which the crash kernel notifies the peers."""
         machine = self.machines[id]
         notices = machine.notices if machine.is_up else None
         self.power_off(id)
         self.log_line(machine, "sim", "kernel panic")
         for turn in range(panic.ROUNDS if notices is not None else 0):
-            self.at(200 + 50 * turn, partial(self._tell_of_panic, machine, notices))
+            self.at(200 + 50 * turn, partial(self._send_death_notices, machine, notices))
 
-    def _tell_of_panic(self, machine: Machine, notices: heart_port.StoreDeathNotices) -> None:
+    def _send_death_notices(self, machine: Machine, notices: heart_port.StoreDeathNotices) -> None:
         for line in panic.packets_of(notices):
             address = Address(line.host, line.port)
             # The node may have moved meanwhile, or have more links than this one.
@@ -519,7 +536,7 @@ class Cluster(Provisioning):
                 self._send(machine, sources.index(address), address, line.packet)
 
     def kill(self, id: int) -> None:
-        """End the daemon alone, by SIGKILL: services stay."""
+        """Kill only the daemon, as with SIGKILL. Its services keep running."""
         self.log_line(self.machines[id], "sim", "daemon killed")
         self._end_daemon(self.machines[id])
 
@@ -531,7 +548,7 @@ class Cluster(Provisioning):
         machine.children.clear()
 
     def pause(self, id: int, for_ms: int, *, clock: bool = False) -> None:
-        """Stop machine *id* for so long; *clock*: its clock stands still too, unseen by it."""
+        """Pause machine *id* for *for_ms*. With *clock*, its clock is frozen too."""
         machine = self.machines[id]
         machine.paused_until_ms = max(machine.paused_until_ms, self.now_ms + for_ms)
         machine.pauses_end_ms.add(machine.paused_until_ms)
@@ -541,21 +558,21 @@ class Cluster(Provisioning):
         self.log_line(machine, "sim", f"pauses {for_ms} ms{', its clock too' if clock else ''}")
 
     def hang_disk(self, id: int, for_ms: int) -> None:
-        """Let no write of machine *id* complete for so long, or until its daemon starts again."""
+        """Block the disk writes of machine *id* for *for_ms*, or until its daemon restarts."""
         machine = self.machines[id]
         machine.hung_ms["disk"] = max(machine.hung_ms.get("disk", 0), self.now_ms + for_ms)
         machine.pauses_end_ms.add(machine.hung_ms["disk"])
         self.log_line(machine, "sim", f"its disk hangs for {for_ms} ms")
 
     def resume(self, machine: Machine) -> None:
-        """Let a machine that stands still move at once, and all that has waited for it."""
+        """End all pauses and hangs of *machine*, and release the events that were held back."""
         ends = {*machine.pauses_end_ms, *machine.hung_ms.values()}
         machine.pauses_end_ms.clear()
         machine.paused_until_ms = min(machine.paused_until_ms, self.now_ms)
         machine.stood_until_ms = min(machine.stood_until_ms, self.now_ms)
         machine.clock.resume(self.now_ms)
         machine.hung_ms.clear()
-        # In place: this may happen within an event.
+        # Change the heap in place, because `run` may be iterating over it.
         self._heap[:] = [
             (self.now_ms, *item[1:])
             if item[2] is machine and item[0] > self.now_ms and item[0] in ends
@@ -568,7 +585,7 @@ class Cluster(Provisioning):
                 self._tick_at(machine, who, max(self.now_ms, machine.clock.when(due)))
 
     def partition(self, *sides: tuple[int, ...]) -> None:
-        """Cut every link between nodes of different *sides*; no sides: heal all."""
+        """Cut every link between nodes of different *sides*. Without sides, heal the network."""
         self.disturbances += 1
         self.network.heal()
         self.network.cut = {
@@ -756,7 +773,7 @@ class Cluster(Provisioning):
     def _schedule_event(
         self, machine: Machine, delay_ms: int, handler: Handler, event: Any, who: str = "node"
     ) -> None:
-        """Let *handler* have *event* in *delay_ms*, or when *who* of the machine moves again."""
+        """Pass *event* to *handler* after *delay_ms*, or once the component *who* resumes."""
         self._order += 1
         item = (self.now_ms + delay_ms, self._order, machine, machine.boots, who, handler, event)
         heapq.heappush(self._heap, item)
@@ -764,7 +781,7 @@ class Cluster(Provisioning):
     def _schedule_call(
         self, machine: Machine, delay_ms: int, act: Callable[[], None], who: str = "node"
     ) -> None:
-        """Do *act* in *delay_ms*, or when the machine, and *who* of it, moves again."""
+        """Call *act* after *delay_ms*, or once the component *who* of *machine* resumes."""
         self._schedule_event(machine, delay_ms, _call, act, who)
 
     def _step_heart(self, machine: Machine, event: heart_port.HeartEvent) -> None:
@@ -808,7 +825,7 @@ class Cluster(Provisioning):
         )
 
     def _bind(self, machine: Machine, addresses: tuple[Address, ...]) -> None:
-        """Have the heart of *machine* listen at *addresses*, and nowhere else."""
+        """Bind the heart of *machine* to *addresses* only."""
         self._sources[machine.id] = addresses
         for address in addresses:
             self._addresses.setdefault(address, machine.copies or machine.id)
@@ -821,7 +838,7 @@ class Cluster(Provisioning):
         enters = machine.node.member is not before and machine.node.member is not None
         if before is not None and machine.node.member is not before:
             self.judge.left(machine, before)
-        # It may have entered and been refused at once.
+        # The node may have joined and been refused in the same step.
         if enters or (isinstance(event, events.Stored) and event.boot_record is not None):
             machine.entered += 1
             self.disturbances += 1
@@ -830,7 +847,7 @@ class Cluster(Provisioning):
         self._perform(machine, effects)
 
     def _has_more(self, machine: Machine) -> bool:
-        """Return whether the next thing to happen is another event of this very node, now."""
+        """Return whether the next event is due now, and is for the same node."""
         if not self._heap:
             return False
         at_ms, _, whose, _, who, _, _ = self._heap[0]
@@ -849,11 +866,11 @@ class Cluster(Provisioning):
         return (host,) if host else tuple(address.host for address in self._sources[id])
 
     def deliver(self, machine: Machine, event: events.Event) -> None:
-        """Give a living daemon *event* now, or when it moves again."""
+        """Deliver *event* to a running daemon now, or once it resumes."""
         self._schedule_event(machine, 0, self._step_node, event)
 
     def _schedule_tick(self, machine: Machine, who: str) -> None:
-        """Put the next tick of heart or node on the heap, once."""
+        """Schedule the next tick of the heart or the node, unless an earlier one is scheduled."""
         part = machine.heart if who == "heart" else machine.node
         due = self._dues[who][machine.id] = part.deadline_ms if part is not None else None
         if due is not None:
@@ -875,7 +892,7 @@ class Cluster(Provisioning):
             self._step_node(machine, Tick())
 
     def _is_due(self, machine: Machine, who: str, at_ms: int) -> bool:
-        """Return whether the tick that was meant for *at_ms* is wanted; if later, put it there."""
+        """Return whether the tick for *at_ms* is due. Reschedule it if its deadline has moved."""
         ticks = self._ticks[who]
         if ticks.get(machine.id) == at_ms:
             del ticks[machine.id]
@@ -889,7 +906,7 @@ class Cluster(Provisioning):
         return False
 
     def _count_tick(self, machine: Machine, who: str) -> None:
-        """Judge that no daemon wants ticks without end while no time passes."""
+        """Check that no daemon keeps requesting ticks while no time passes."""
         since_ms, count = self._at_once.get((machine.id, who), (0, 0))
         count = count + 1 if since_ms == self.now_ms else 1
         self._at_once[(machine.id, who)] = (self.now_ms, count)
@@ -931,7 +948,7 @@ class Cluster(Provisioning):
             self._step_node(machine, events.HeartSays(message))
 
     def _receive_corrupted(self, machine: Machine, event: heart_port.Datagram) -> None:
-        """Give the heart a packet that was damaged on its way: it must not come to anything.
+        """Give the heart a packet that was corrupted in transit. It must have no effect.
 
         Only what a caller has sealed of itself is reported, because the damage may lie elsewhere.
         """
@@ -947,7 +964,7 @@ class Cluster(Provisioning):
         machine.pending.append(order)
 
         def synced() -> None:
-            # Syncs end in the order they were asked for.
+            # Syncs complete in the order of their requests.
             while machine.pending:
                 first = machine.pending.popleft()
                 if machine.disk.failing or machine.disk.failed:
@@ -986,7 +1003,7 @@ class Cluster(Provisioning):
     def _spawn(
         self, machine: Machine, child: int, invocation: Invocation, *, is_connected: bool = False
     ) -> None:
-        """Begin a child: an order to the power switch, or an agent's operation."""
+        """Spawn a child process: a fence agent or a resource agent."""
         faults = self.faults
         chance = self.random
         if self.now_ms < machine.spawn_fails_until_ms:
@@ -1091,7 +1108,7 @@ class Cluster(Provisioning):
     # --- clients ----------------------------------------------------------------------------------
 
     def ask(self, id: int, request: Any) -> Call:
-        """Have a client on machine *id* ask its daemon."""
+        """Send *request* from a new client to the daemon of machine *id*."""
         machine = self.machines[id]
         self._clients += 1
         call = Call(id, request.to_json())
@@ -1102,7 +1119,7 @@ class Cluster(Provisioning):
         return call
 
     def ask_as(self, id: int, client: int, request: Any) -> Call:
-        """Have the client that already has the connection *client* on machine *id* ask more."""
+        """Send another *request* over the existing connection *client* on machine *id*."""
         machine = self.machines[id]
         call = Call(id, request.to_json())
         number = 1 + sum(1 for known, _ in self.calls if known == client)
@@ -1113,7 +1130,7 @@ class Cluster(Provisioning):
         return call
 
     def commit(self, id: int, change: Callable[[Any], None], seq: int = 1) -> Call:
-        """Have a client on machine *id* commit an edit of the document that it has."""
+        """Commit an edit of the CIB that machine *id* currently has."""
         from pcsx.protocol import Commit
 
         node = self.machines[id].node
@@ -1126,7 +1143,7 @@ class Cluster(Provisioning):
         client = f"c{self._clients}"
         return self.ask(id, Commit(base, old.digest, patch, "edit", client, seq))
 
-    # --- what is seen -----------------------------------------------------------------------------
+    # --- observation ------------------------------------------------------------------------------
 
     def machine_of(self, node: int) -> Machine:
         """Return the machine that is *node* of the cluster."""
@@ -1143,15 +1160,15 @@ class Cluster(Provisioning):
         return [machine for machine in self.ring_machines() if machine.is_up]
 
     def promoted(self, resource: str = "store") -> list[Machine]:
-        """Return the machines on which *resource* is promoted, in truth."""
+        """Return the machines on which *resource* is really promoted, whatever the CIB says."""
         return [m for m in self.machines.values() if m.services.get(resource) == "promoted"]
 
     def active(self, resource: str) -> list[str]:
-        """Return where *resource* runs, in truth."""
+        """Return the machines on which *resource* is really running, whatever the CIB says."""
         return [m.name for m in self.machines.values() if m.powered and resource in m.services]
 
     def at_rest(self) -> bool:
-        """Return whether all living daemons are in one quorate view, and its DC has no wish.
+        """Return whether all running daemons are in one quorate view, and its DC is idle.
 
         A disk that was slow has to finish what it was asked for meanwhile.
         """
@@ -1173,7 +1190,7 @@ class Cluster(Provisioning):
         return dc is not None and dc.member is not None and dc.member.controller.at_rest
 
     def digest(self) -> str:
-        """Return a digest of the whole story: equal runs have equal ones."""
+        """Return a digest of the trace, which is equal for identical runs."""
         return hashlib.sha256("\n".join(self.trace).encode()).hexdigest()
 
 
@@ -1184,7 +1201,7 @@ def _call(_: Machine, act: Callable[[], None]) -> None:
 def planned_of(
     job: int, cib: Cib, wall: datetime, busy: tuple[tuple[str, str], ...] = ()
 ) -> events.Planned:
-    """Return what a worker answers."""
+    """Return the scheduler worker's reply for *cib*."""
     work = working_set(cib, wall)
     transition = decide(work, busy)
     unmanaged = unmanaged_scopes(work)
@@ -1196,7 +1213,7 @@ def planned_of(
 
 
 def set_property(tree: etree._Element, name: str, value: str) -> None:
-    """Set an option of the whole cluster in *tree*."""
+    """Set a cluster property in *tree*."""
     found = tree.find("configuration/crm_config/cluster_property_set")
     assert found is not None
     pair = next((each for each in found if each.get("name") == name), None)

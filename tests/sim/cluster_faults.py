@@ -1,4 +1,4 @@
-"""The menu of what befalls a simulated cluster, each once, at a moment that the seed draws."""
+"""Faults and operator actions for a scenario's steps. Their names are the events' names."""
 
 from __future__ import annotations
 
@@ -31,11 +31,11 @@ BROKEN: Final = "input/output error"
 RESTART_MAX_MS: Final = 20_000
 """The longest time that the operator takes to start a daemon that it has stopped."""
 CONFIRMATIONS: Final = 2
-"""So often in a row an operator finds the same before doing what cannot be undone."""
+"""How many times in a row an operator must see a state before doing something irreversible."""
 
 
 class Scene:
-    """A cluster in trouble: what is drawn from *chance*, and what may happen once only."""
+    """The state of a running scenario: its cluster, random generator and one-time faults."""
 
     def __init__(self, cluster: Cluster, chance: Random, seed: int = 0) -> None:
         self.cluster = cluster
@@ -54,15 +54,15 @@ class Scene:
         self.registers = Registers(cluster)
         self.writes = 0
         self.lost_disk = False
-        """One disk has lost what it had: of a second one nothing is promised."""
+        """Whether a disk has lost data. The guarantees do not cover a second such loss."""
         self.removed: set[int] = set()
         self.is_lost = False
-        """Something that was decided is on no disk any more: there is nothing left to judge."""
+        """Whether a committed entry is on no disk any more, so that nothing can be checked."""
         self.at_loss = 0
-        """How often in a row an operator has found a pair that cannot go on by itself."""
+        """How many times in a row an operator has found the cluster unable to elect a leader."""
         self.anew = False
         self.over = False
-        """Peace has come: nothing more goes wrong."""
+        """Whether the faults have ended."""
 
     @property
     def victim(self) -> Machine:
@@ -101,7 +101,7 @@ class Scene:
             self.cluster.boot(machine.id)
 
     def boot_later(self, id: int, low_ms: int, high_ms: int) -> None:
-        """Have machine *id* run again after a while, if it does not by then."""
+        """Restart machine *id* after a random delay, unless it is running by then."""
         revive = partial(self.revive, self.cluster.machines[id])
         self.cluster.at(self.chance.randint(low_ms, high_ms), revive)
 
@@ -121,17 +121,17 @@ class Scene:
         return [m.id for m in self.cluster.members() if m.node is not None and m.node.member]
 
     def ask(self, request: Request) -> Call | None:
-        """Have an operator ask some daemon that is in its cluster."""
+        """Send *request* to a random daemon that is a cluster member."""
         up = self.within()
         return self.cluster.ask(self.chance.choice(up), request) if up else None
 
     def edit(self, change: Callable[[etree._Element], None]) -> Call | None:
-        """Have an operator change the document that some daemon shows."""
+        """Commit *change* through a random daemon that is a cluster member."""
         up = self.within()
         return self.cluster.commit(self.chance.choice(up), change) if up else None
 
     def note(self, text: str) -> None:
-        """Put a line in the story."""
+        """Append a line to the trace."""
         self.cluster.trace.append(f"{self.cluster.now_ms:>8} sim {text}")
 
 
@@ -139,19 +139,19 @@ class Scene:
 
 
 def split(run: Scene) -> None:
-    """Part the machines in two."""
+    """Partition the machines into two sides."""
     shuffled = run.chance.sample(run.ids, len(run.ids))
     cut = run.chance.randint(1, max(1, len(run.ids) - 1))
     run.cluster.partition(tuple(shuffled[:cut]), tuple(shuffled[cut:]))
 
 
 def heal(run: Scene) -> None:
-    """Mend the network."""
+    """Heal all network faults."""
     run.cluster.partition()
 
 
 def oneway(run: Scene) -> None:
-    """Have one machine not hear another."""
+    """Drop the packets from one machine to another, in one direction only."""
     if len(run.ids) > 1:
         one, other = run.chance.sample(run.ids, 2)
         run.cluster.network.deaf.add((one, other))
@@ -159,7 +159,7 @@ def oneway(run: Scene) -> None:
 
 
 def bridge(run: Scene) -> None:
-    """Part the machines in two, but for one that sees both sides."""
+    """Partition the machines into two sides, except for one machine that reaches both."""
     if len(run.ids) > 2:
         between, *rest = run.chance.sample(run.ids, len(run.ids))
         cut = run.chance.randint(1, len(rest) - 1)
@@ -168,7 +168,7 @@ def bridge(run: Scene) -> None:
 
 
 def flap(run: Scene) -> None:
-    """Part and mend a few times in a row."""
+    """Partition and heal the network several times in a row."""
     if len(run.ids) > 1:
         shuffled = run.chance.sample(run.ids, len(run.ids))
         cut = run.chance.randint(1, len(run.ids) - 1)
@@ -182,14 +182,14 @@ def flap(run: Scene) -> None:
 
 
 def narrow(run: Scene) -> None:
-    """Lose large packets between one machine and all others."""
+    """Drop large packets between one machine and all others."""
     one = run.victim.id
     run.cluster.network.narrow |= {frozenset((one, id)) for id in run.ids if id != one}
     run.note(f"n{one} is reached by small packets alone")
 
 
 def unplug(run: Scene) -> None:
-    """Take one of its two links from a machine, or the only one."""
+    """Disconnect one of a machine's two links, or its only one."""
     one = run.victim.id
     link = run.chance.randrange(2)
     run.cluster.network.unplugged.add((one, link))
@@ -208,7 +208,7 @@ def power(run: Scene) -> None:
 
 
 def panic(run: Scene) -> None:
-    """Have a machine's kernel panic: its crash kernel tells the others, and starts it anew."""
+    """Panic a machine's kernel. Its crash kernel notifies the peers, and reboots it."""
     machine = run.victim
     if machine.is_up:
         run.cluster.panic(machine.id)
@@ -216,7 +216,7 @@ def panic(run: Scene) -> None:
 
 
 def kill(run: Scene) -> None:
-    """End a daemon, not what it runs."""
+    """Kill a daemon, and leave its services running."""
     machine = run.victim
     if machine.is_up:
         run.cluster.kill(machine.id)
@@ -224,7 +224,7 @@ def kill(run: Scene) -> None:
 
 
 def pause(run: Scene) -> None:
-    """Let a machine, sometimes the DC's, stand still."""
+    """Pause a machine, sometimes the DC's."""
     machine = run.victim
     dc = next((m.node.member.cluster_state.dc for m in run.cluster.members() if m.node.member), 0)
     if dc and run.chance.random() < 0.3:
@@ -233,12 +233,12 @@ def pause(run: Scene) -> None:
 
 
 def stand(run: Scene) -> None:
-    """Let a machine stand still together with its clock, as a hypervisor does."""
+    """Pause a machine together with its clock, as a hypervisor does."""
     run.cluster.pause(run.victim.id, run.chance.choice((50, 1000, 6000, 20_000)), clock=True)
 
 
 def blackout(run: Scene) -> None:
-    """Cut the power of all; they boot one after the other."""
+    """Cut the power of all machines, and boot them one after the other."""
     for id in run.ids:
         if run.cluster.machines[id].powered:
             run.cluster.power_off(id)
@@ -247,7 +247,7 @@ def blackout(run: Scene) -> None:
 
 
 def minority(run: Scene) -> None:
-    """Cut the power of all; only a minority boots soon."""
+    """Cut the power of all machines, and at first boot only a minority."""
     for id in run.ids:
         if run.cluster.machines[id].powered:
             run.cluster.power_off(id)
@@ -257,13 +257,13 @@ def minority(run: Scene) -> None:
 
 
 def _hang(cluster: Cluster, machine: Machine, who: str, for_ms: int) -> None:
-    """Let a process stand still; a short time does not end a longer one."""
+    """Hang the process *who* for *for_ms*, unless it already hangs for longer."""
     machine.hung_ms[who] = max(machine.hung_ms.get(who, 0), cluster.now_ms + for_ms)
     machine.pauses_end_ms.add(machine.hung_ms[who])
 
 
 def hang_brain(run: Scene) -> None:
-    """Let a brain stand still while its heart goes on."""
+    """Hang a brain while its heart keeps running."""
     machine = run.victim
     for_ms = run.chance.choice((300, 3000, 8000, 40_000))
     _hang(run.cluster, machine, "node", for_ms)
@@ -271,7 +271,7 @@ def hang_brain(run: Scene) -> None:
 
 
 def hang_heart(run: Scene) -> None:
-    """Let a heart stand still while its brain goes on."""
+    """Hang a heart while its brain keeps running."""
     machine = run.victim
     for_ms = run.chance.choice((100, 900, 2500, 8000))
     _hang(run.cluster, machine, "heart", for_ms)
@@ -287,7 +287,7 @@ def wall(run: Scene) -> None:
 
 
 def gather_garbage(run: Scene) -> None:
-    """Let brains stand still for a moment again and again, as a storm of collections makes them."""
+    """Hang brains briefly and repeatedly, as a burst of garbage collections does."""
     cluster = run.cluster
     at_ms = 0
 
@@ -302,7 +302,7 @@ def gather_garbage(run: Scene) -> None:
 
 
 def starve(run: Scene) -> None:
-    """Let no process be begun on a machine for a while: no memory, or no descriptor, is left."""
+    """Make every spawn on a machine fail for a while, as without memory or descriptors."""
     machine = run.victim
     for_ms = run.chance.choice((500, 3000, 15_000))
     machine.spawn_fails_until_ms = run.cluster.now_ms + for_ms
@@ -310,7 +310,7 @@ def starve(run: Scene) -> None:
 
 
 def _force_failover(run: Scene) -> None:
-    """Cut a machine's power until it is fenced, and what ran there is begun elsewhere."""
+    """Cut a machine's power for long enough that it is fenced and its services fail over."""
     machine = run.victim
     if machine.powered:
         run.cluster.power_off(machine.id)
@@ -322,7 +322,7 @@ def _is_power_cut(run: Scene, invocation: Invocation) -> bool:
 
 
 def stall_between(run: Scene) -> None:
-    """Let a machine stand still between its look at the lease and what it began for that."""
+    """Pause a machine between its check of the lease and the action that relies on it."""
     for_ms = run.chance.choice((400, 4000, 12_000, 60_000))
 
     def on_spawn(machine: Machine, invocation: Invocation) -> bool:
@@ -339,7 +339,7 @@ def stall_between(run: Scene) -> None:
 
 
 def share_power(run: Scene) -> None:
-    """Cut the power of a machine and that of its switch: nobody can fence it for a while."""
+    """Cut the power of a machine and of its fence device, so that fencing fails for a while."""
     machine = run.victim
     dead = run.cluster.switch.dead
     if not machine.powered:
@@ -353,7 +353,7 @@ def share_power(run: Scene) -> None:
 
 
 def strike_fencer(run: Scene) -> None:
-    """Cut the power of who fences, or of the DC that has it do so, between intent and done."""
+    """Cut the power of the fencing node, or of the DC, while a fencing is under way."""
     cluster = run.cluster
     dc = run.chance.random() < 0.5
     after_ms = run.chance.choice((0, 1, 10, 100))
@@ -377,7 +377,7 @@ def strike_fencer(run: Scene) -> None:
 
 
 def fill(run: Scene) -> None:
-    """Let a disk be full, or broken, for a while; then its daemon is started again."""
+    """Make a disk full or broken for a while, and then restart its daemon."""
     machine = run.victim
     if not machine.is_up or any(m.disk.failing for m in run.cluster.machines.values()):
         return
@@ -394,7 +394,7 @@ def fill(run: Scene) -> None:
 
 
 def slow_disk(run: Scene) -> None:
-    """Let each sync of a disk take seconds for a while."""
+    """Make each sync of a disk take up to seconds for a while."""
     machine = run.victim
     machine.disk.slow_ms = run.chance.choice((200, 1500, 5000))
     run.cluster.log_line(machine, "sim", f"its disk takes {machine.disk.slow_ms} ms more")
@@ -402,7 +402,7 @@ def slow_disk(run: Scene) -> None:
 
 
 def rot(run: Scene) -> None:
-    """Let a log be damaged while its machine is off."""
+    """Corrupt a machine's log while it is off."""
     if run.lost_disk or len(run.ids) < 2:
         return
     machine = run.victim
@@ -416,7 +416,7 @@ def rot(run: Scene) -> None:
 
 
 def backup(run: Scene) -> None:
-    """Keep a copy of a disk; two lives later, put it back."""
+    """Back up a disk, and restore the backup two reboots later."""
     if run.lost_disk or len(run.cluster.config.nodes) < 3:
         return  # what only one of one or two had is lost
     machine = run.victim
@@ -491,7 +491,7 @@ def set_standby(tree: etree._Element, node: str, value: str) -> None:
 
 
 def standby(run: Scene) -> None:
-    """Have an operator empty a node, or give it work again."""
+    """Put a node in standby, or take it out again."""
     name = run.victim.name
     value = run.chance.choice(("on", "on", "off"))
     run.note(f"operator: standby={value} of {name}")
@@ -499,20 +499,20 @@ def standby(run: Scene) -> None:
 
 
 def maintenance(run: Scene) -> None:
-    """Have an operator take all resources out of the cluster's hands, and back."""
+    """Turn maintenance mode on or off."""
     value = run.chance.choice(("true", "false"))
     run.note(f"operator: maintenance-mode={value}")
     run.edit(lambda tree: set_property(tree, "maintenance-mode", value))
 
 
 def rotate(run: Scene) -> None:
-    """Have an operator change the cluster's key."""
+    """Rotate the cluster key."""
     run.note("operator: another key")
     run.ask(KeyRotate())
 
 
 def options(run: Scene) -> None:
-    """Have an operator change how votes are counted."""
+    """Change a quorum option or a node's votes."""
     option = run.chance.choice(("auto_tie_breaker", "wait_for_all", "last_man_standing"))
     pairs = ((option, run.chance.choice(("1", "0"))),)
     if run.chance.random() < 0.4 and len(run.ids) > 2:
@@ -522,7 +522,7 @@ def options(run: Scene) -> None:
 
 
 def remove(run: Scene) -> None:
-    """Have an operator take a node out for good; then it boots, with its old keys."""
+    """Remove a node from the cluster, and then boot it with its old keys."""
     if len(run.ids) < 4 or run.removed:
         return
     machine = run.victim
@@ -541,7 +541,7 @@ def remove(run: Scene) -> None:
             run.cluster.judge.removals.append((call, machine.id))
 
     def is_out() -> bool:
-        # An error may say no more than that its answer was lost: an operator looks then.
+        # An error may only mean that the reply was lost, so check the membership.
         members = [m.node.member for m in run.cluster.members() if m.node is not None]
         return any(
             all(node.id != machine.node_id for node in member.cluster_state.config.nodes)
@@ -551,11 +551,11 @@ def remove(run: Scene) -> None:
 
     def come_back() -> None:
         if calls and not calls[0].done:
-            run.cluster.at(1000, come_back)  # who knows yet
+            run.cluster.at(1000, come_back)  # the outcome is not known yet
         elif calls and (calls[0].ok or is_out()):
             if not run.over:
                 run.cluster.boot(machine.id)
-        else:  # it was not to be
+        else:  # the removal has failed
             run.removed.discard(machine.id)
             run.ids.append(machine.id)
             run.cluster.boot(machine.id)
@@ -577,14 +577,14 @@ def remove(run: Scene) -> None:
 
 
 def fence(run: Scene) -> None:
-    """Have an operator fence a node that may be healthy."""
+    """Fence a node that may be healthy."""
     name = run.victim.name
     run.note(f"operator: fence {name}")
     run.ask(Fence(name, "reboot", 60_000))
 
 
 def restart(run: Scene) -> None:
-    """End a daemon in good order, and start it again."""
+    """Stop a daemon cleanly, and start it again."""
     machine = run.victim
     if machine.is_up:
         run.cluster.log_line(machine, "sim", "SIGTERM")
@@ -616,10 +616,10 @@ def power_on_standbys(run: Scene) -> None:
 
 
 def begin_anew(run: Scene) -> None:
-    """Have an operator who finds a cluster at a loss, a log damaged, go on with the longest other.
+    """Run `force-new` on the longest intact log if a damaged log leaves no leader.
 
-    Nobody may lead: of a pair, or of so few as it had shrunk to, one has nothing to vote with, and
-    the others cannot know what they have missed.
+    In a cluster that has, or has shrunk to, very few nodes, the damaged one cannot vote, and the
+    others cannot know which entries they have missed.
     """
     here = {m.id: m.node.member for m in run.cluster.members() if m.node and m.node.member}
     nodes = {node.id for member in here.values() for node in member.cluster_state.config.nodes}
@@ -664,15 +664,16 @@ def begin_anew(run: Scene) -> None:
             run.cluster.at(6000, ask)
             return
         call = run.cluster.ask(left.id, ClusterForceNew(names))
-        run.cluster.at(2000, lambda: come_over() if call.ok else ask())
+        run.cluster.at(2000, lambda: rejoin_others() if call.ok else ask())
 
-    def come_over() -> None:
-        """Leave on the disks what `cluster rejoin` does."""
+    def rejoin_others() -> None:
+        """Write to the other nodes' disks what `cluster rejoin` would."""
         assert left.node is not None
         member = left.node.member
         if member is None or not member.cluster_state.quorum.quorate:
-            run.cluster.at(1000, come_over)
+            run.cluster.at(1000, rejoin_others)
             return
+
         log = member.ring.log
         snapshot = log.snapshots.of(log.commit_index, member.ledger.snapshot())
         for machine in lost:

@@ -53,16 +53,19 @@ class Containers(AgentModel):
         invocation = call.invocation
         if not is_engine_call(invocation):
             return None
+
         words = invocation.argv[4:]
         if words[0] == "inspect":
             process = self.processes.get((machine.id, words[-1]), 0)
             return Exit(code=0 if process else 125, stdout=f"{process}\n".encode())
+
         at = words.index("/bin/sh")
         container = words[at - 1]
         if container not in machine.services:
             return Exit(code=125, stderr=b"no such container")
         if words[at + 1].endswith("/end"):
             return Exit(code=0)
+
         env = dict(invocation.env)
         resource = env["OCF_RESOURCE_INSTANCE"].partition(":")[0]
         runs = f"{container}/{resource}" in machine.services
@@ -76,6 +79,7 @@ class Containers(AgentModel):
                 ),
             )
             self._cluster.ask(machine.id, score)
+
         env["OCF_RESOURCE_INSTANCE"] = f"{container}/{resource}"
         return machine.run_agent(replace(invocation, env=tuple(env.items())))
 

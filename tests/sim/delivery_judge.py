@@ -1,4 +1,4 @@
-"""What the members of views were told, in which order: E1 to E6, judged on whole clusters."""
+"""Checks the order in which members deliver views and messages: the invariants E1 to E6."""
 
 from __future__ import annotations
 
@@ -18,11 +18,11 @@ Fail = Callable[[str, str], None]
 
 @dataclass
 class _Boot:
-    """What one boot of a node said and was told."""
+    """The messages that one boot of a node has sent and delivered."""
 
     view: View | None = None
     place: int = 0
-    """The last place of the view that was delivered."""
+    """The last sequence number that was delivered in the view."""
     together: tuple[int, ...] | None = None
     """Set between the transitional configuration and the next view."""
     sent: list[bytes] = field(default_factory=list)
@@ -30,7 +30,7 @@ class _Boot:
 
 
 class DeliveryJudge:
-    """Listens to the rings of all nodes; *fail* is told the law that is broken."""
+    """Observes the rings of all nodes, and calls *fail* with any invariant that is broken."""
 
     def __init__(self, fail: Fail) -> None:
         self._fail = fail
@@ -40,7 +40,7 @@ class DeliveryJudge:
         self._safe: set[bytes] = set()
 
     def follow(self, machine: Machine) -> None:
-        """Listen to the boot that *machine* has begun."""
+        """Observe the new boot of *machine*."""
         node = machine.node
         if node is None or node.member is None:
             return
@@ -74,7 +74,7 @@ class DeliveryJudge:
         self._follow_handling(machine.node_id, node.member.message_dispatch)
 
     def follow_shortcut(self, machine: Machine) -> None:
-        """Listen to the shortcut of *machine*, if it has a new one: it delivers without effects."""
+        """Observe the fast path of *machine* if it is new, since it delivers without effects."""
         shortcut = getattr(getattr(machine.node, "shortcut", None), "groups", None)
         if shortcut is None or "deliver" in vars(shortcut) or machine.node_id not in self._boots:
             return
@@ -90,7 +90,7 @@ class DeliveryJudge:
         shortcut.deliver = deliver
 
     def _follow_handling(self, me: int, message_dispatch: MessageDispatch) -> None:
-        """Judge that the node handles the messages of a view in their order."""
+        """Check that the node handles the messages of a view in order."""
         last: tuple[View | None, int] = (None, 0)
 
         def deliver(
@@ -109,7 +109,7 @@ class DeliveryJudge:
         message_dispatch.__class__ = watched  # type: ignore[assignment]
 
     def forget(self, machine: Machine) -> None:
-        """Listen no more to the node that *machine* was."""
+        """Stop observing the node that *machine* was."""
         self._boots.pop(machine.node_id, None)
 
     def _delivered(self, me: int, boot: _Boot, delivery: Deliver) -> None:
@@ -150,7 +150,7 @@ class DeliveryJudge:
         boot.together = None
 
     def at_rest(self) -> None:
-        """Judge, when nothing is under way, that each boot was told all that it said itself."""
+        """Check on an idle cluster that each boot has delivered all of its own messages."""
         for me, (ring, boot) in self._boots.items():
             if boot.view is None or ring._has_left:
                 continue

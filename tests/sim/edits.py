@@ -138,6 +138,7 @@ class Edits(AgentModel):
                     self.cluster.judge.fail(
                         "order", f"{name} stops while {dependent} runs on {where}"
                     )
+
         # A node that has just booted probes by its last configuration, until it has quorum.
         is_current = machine.node.member.cluster_state.quorum.quorate
         if action == "start" or (action == "monitor" and is_current):
@@ -146,6 +147,7 @@ class Edits(AgentModel):
                     if service_of(running) == service_of(name) and running != name:
                         text = f"{action} of {name} while {running} runs on {other.name}"
                         self.cluster.judge.fail("twice", text)
+
         if action == "start":
             self.in_force -= {link for link in self._dropped if link[0] == name}
             self.in_force |= {link for link in self.layouts[-1].links if link[0] == name}
@@ -241,6 +243,7 @@ class Edits(AgentModel):
         self.settle()
         self.apply(self.load(self.layouts[-1]))
         self.settle()
+
         edits = (
             self.delete,
             self.delete,
@@ -257,6 +260,7 @@ class Edits(AgentModel):
                 self.change_dc()
             if self.chance.random() < 0.4:
                 self.settle()
+
         self.cluster.run(200)
         self.settle()
         self._check_result()

@@ -1,4 +1,4 @@
-"""What a seed may have go wrong all the time: the network's, the disks' and the agents' habits."""
+"""The lasting faults of a run: error rates and delays of the network, disks and agents."""
 
 from __future__ import annotations
 
@@ -7,16 +7,16 @@ from dataclasses import dataclass
 
 @dataclass
 class Faults:
-    """Shares of one, or milliseconds; the default is a world in which nothing goes wrong."""
+    """Probabilities, or times in milliseconds. By default nothing goes wrong."""
 
     loss: float = 0.0
     burst: float = 0.0
     """The share of time in which a path is in a bad state, and loses nine of ten (Gilbert)."""
     delay_ms: tuple[int, int] = (0, 2)
     long_ms: int = 0
-    """What one packet of fifty is late by, beside the others: two humps, and another order."""
+    """The extra delay of one packet in fifty, which reorders packets."""
     clog_ms: int = 0
-    """A path stands still for up to so long every minute or so; then all of it comes at once."""
+    """About once a minute a path stalls for up to this long, and then delivers in a burst."""
     duplicate: float = 0.0
     corrupt: float = 0.0
     """The share of packets that arrive with a byte changed, or cut short."""
@@ -27,9 +27,9 @@ class Faults:
     """By how much the machines' wall clocks are wrong, at most."""
     agent_ms: tuple[int, int] = (5, 60)
     agent_fails: float = 0.0
-    """The share of starts, stops and monitors that fail; what they should do is not done."""
+    """The share of starts, stops and monitors that fail without any effect."""
     agent_hangs: float = 0.0
-    """The share of operations that do nothing and never end by themselves."""
+    """The share of operations that hang without any effect."""
     migration_fails: float = 0.0
     """The share of live migrations that fail, each in one of `moves.FAILURES`."""
     migration_failures: tuple[str, ...] = ()
@@ -42,10 +42,10 @@ class Faults:
     """The part of its timeout after which a watchdog fires."""
     fence_ms: tuple[int, int] = (20, 200)
     fence_lingers_ms: int = 0
-    """An agent that has switched a machine off ends so much later."""
+    """How long a fence agent keeps running after it has cut the power."""
     fence_fails: float = 0.0
     fence_hangs: float = 0.0
     fence_late_ms: tuple[int, int] | None = None
-    """The power switch takes an order at once and acts so much later, whoever has died by then."""
+    """The fence device accepts a request and acts this much later, even if its caller is dead."""
     fence_unverified_ms: tuple[int, int] | None = None
-    """The same, but the agent reports success as soon as the switch has taken the order."""
+    """The same, but the agent reports success as soon as the device has accepted the request."""

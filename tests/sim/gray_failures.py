@@ -1,4 +1,4 @@
-"""Trouble with machines that are neither well nor dead: copies, new addresses, and bad disks."""
+"""Faults that leave a machine neither healthy nor dead: clones, new addresses and bad disks."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from tests.sim.machine import Machine
 
 GOES_ON_MS: Final = 30_000
-"""A pair commits again so long after one disk went bad, if nothing else goes wrong."""
+"""The time within which two nodes commit again after one disk has failed."""
 LOOK_MS: Final = 50
 
 
@@ -115,7 +115,7 @@ def _waits_forever(member: Member, lost: int) -> bool:
 
 
 def fail_disk(run: Scene) -> None:
-    """Let a disk fail until all trouble is over."""
+    """Make a disk fail until all faults end."""
     machine = run.victim
     if machine.is_up and not any(m.disk.failing for m in run.cluster.machines.values()):
         machine.disk.failing = "read-only file system"
@@ -124,7 +124,7 @@ def fail_disk(run: Scene) -> None:
 
 
 def hang_disk(run: Scene) -> None:
-    """Let a disk hang, or all disks, as when their storage is away."""
+    """Make one disk hang, or all of them, as when shared storage is unavailable."""
     machine = run.victim
     for_ms = run.chance.choice((4000, 9000, 12_000, 60_000))
     if run.chance.random() < 0.2:
@@ -136,7 +136,7 @@ def hang_disk(run: Scene) -> None:
 
 
 def _judge_pair(run: Scene, sick: Machine) -> None:
-    """Judge that the other node of a pair commits changes again, unless more goes wrong."""
+    """Check that the other one of two nodes commits again, unless another fault occurs."""
     cluster = run.cluster
     sound = next((each for each in cluster.members() if each is not sick), None)
     member = sound.node.member if sound is not None else None

@@ -1,4 +1,4 @@
-"""What must never break, judged at every step of every node: S1 to S17."""
+"""The safety invariants S1 to S17, checked after every step of every node."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from tests.sim.machine import Machine
 
 STOOD_MS = 10_000
-"""For so long after its clock stood still, a machine may believe in a lease that is long gone."""
+"""For this long after its clock was frozen, a machine may rely on an expired lease."""
 SESSIONS_MAX = 8
 """How many session numbers a heart may hold for each peer."""
 SYNCS_AT_REST = 8
@@ -48,7 +48,7 @@ class Violation(AssertionError):
 
 
 class Judge:
-    """Keeps what was promised, and compares it with what is."""
+    """Records what the nodes have committed and started, and checks the invariants."""
 
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
@@ -56,13 +56,14 @@ class Judge:
         """Resources that may be active on one machine at most."""
         self.services = ServiceJudge(cluster)
         self._leaders: dict[tuple[int, int], int] = {}
-        """By lineage and term, for whoever begins a cluster anew knows no term of those lost."""
+        """By lineage and term, because `force-new` may reuse the terms of the lost nodes."""
         self._leader_boots: dict[tuple[int, int], Boots] = {}
         """The boots that each of those leaders knew: its last orders may arrive after its end."""
+
         self._votes: dict[int, tuple[int, int]] = {}
         self._digests: dict[int, str] = {}
         self._decided: dict[int, int] = {}
-        """The term of each entry that any node has counted as decided."""
+        """The term of each entry that any node has considered committed."""
         self._commits: dict[int, tuple[tuple[int, int], int]] = {}
         """In which boot each machine counted up to where."""
         self._entries: dict[int, tuple[int, bytes]] = {}
@@ -72,23 +73,24 @@ class Judge:
         self._watched: dict[int, str] = {}
         self._tickets: dict[int, tuple[tuple[int, int], int]] = {}
         self._delivery_judge = DeliveryJudge(self.fail)
+
         self.acknowledged: list[str] = []
         self.fencings: list[tuple[int, str, str]] = []
         self.one_survives = False
         """Whether S17 is promised: nothing but the link between two nodes fails."""
         self.removals: list[tuple[Call, int]] = []
-        """Wishes to remove a machine, and which."""
+        """The requests to remove a node, each with its machine."""
         self.recalled = 0
-        """How many entries lives began with, because their disks told that they were decided."""
+        """How many entries were applied at boot because the disk recorded them as committed."""
         self.tampered: set[int] = set()
-        """Machines whose state a test has spoiled: what they hold is theirs for a while."""
+        """Machines whose state a test has corrupted, so that it may differ for a while."""
 
-    def fail(self, law: str, text: str) -> None:
-        """Stop the run, with the end of its story."""
-        raise Violation(f"{law}: {text}\n{self.cluster.tail(80)}")
+    def fail(self, invariant: str, text: str) -> None:
+        """Fail the run with the broken *invariant* and the last lines of the trace."""
+        raise Violation(f"{invariant}: {text}\n{self.cluster.tail(80)}")
 
     def on_member_created(self, machine: Machine) -> None:
-        """Take notice of a new boot; what a failed disk could not keep does not bind it."""
+        """Record a new boot, which is not bound by writes that a failed disk has lost."""
         if machine.disk.failed:
             machine.disk.failed = False
             self._epochs.pop(machine.id, None)
@@ -96,7 +98,7 @@ class Judge:
             self._delivery_judge.follow(machine)
 
     def _count_decided(self, machine: Machine, member: Member) -> None:
-        """Keep what is decided, and judge that it is the same for all, and for all lives."""
+        """Record committed entries, and check that they are equal on all nodes and boots."""
         log = member.ring.log
         era, upto = self._commits.get(machine.id, ((0, 0), 0))
         if era == machine.era and upto == log.commit_index:
@@ -120,22 +122,24 @@ class Judge:
 
     @property
     def decided_upto(self) -> int:
-        """Return the highest index that anybody has known to be decided."""
+        """Return the highest index that any node has known to be committed."""
         return max(self._decided, default=0)
 
     # --- after each step --------------------------------------------------------------------------
 
     def after(self, machine: Machine) -> None:
-        """Judge what a step of *machine* left behind."""
+        """Check the state of *machine* after a step."""
         if machine.id in self.cluster.machines:
             self._delivery_judge.follow_shortcut(machine)
         member = _member(machine)
         if member is None:
             return
+
         cluster_state = member.cluster_state
         if machine.copies and machine.host and (cluster_state.leading or cluster_state.members[1:]):
             self.fail("S15 a copy is never its original", f"{machine.name}: {cluster_state.view}")
         self._count_decided(machine, member)
+
         if cluster_state.leading:
             lineage = member.ring.log.voters.newest.lineage
             known = self._leaders.setdefault((lineage, cluster_state.term), machine.id)
@@ -146,11 +150,13 @@ class Judge:
             self._leader_boots[lineage, cluster_state.term] = member.ledger.boots
             if self._has_lease(machine, member):
                 self._one_lease(machine)
+
         hard = machine.disk.hard
         term, vote = self._votes.get(machine.id, (0, 0))
         if hard.term < term or (hard.term == term and vote and hard.voted_for != vote):
             self.fail("S5 terms and votes", f"{machine.name}: {hard} after {(term, vote)}")
         self._votes[machine.id] = (hard.term, hard.voted_for)
+
         index = member.ledger.index
         digest = member.ledger.replica.cib.digest
         known_digest = digest
@@ -158,6 +164,7 @@ class Judge:
             known_digest = self._digests.setdefault(index, digest)
         if known_digest != digest:
             self.fail("S4 equal index, equal digest", f"{machine.name} at {index}")
+
         if cluster_state.view is not None:
             epoch = (cluster_state.view.id.epoch, cluster_state.view.id.coordinator)
             if epoch < self._epochs.get(machine.id, (0, 0)):
@@ -166,16 +173,16 @@ class Judge:
                 self._epochs[machine.id] = epoch
 
     def forgotten(self, machine: Machine) -> None:
-        """Take notice that *machine* is a node of the cluster no more."""
+        """Record that *machine* is no longer a cluster node."""
         self._delivery_judge.forget(machine)
 
     def restored(self, machine: Machine) -> None:
-        """Forget what the disk of *machine* held: an older one was put in its place."""
+        """Forget the contents of the disk of *machine*, which was restored from a backup."""
         self._votes.pop(machine.id, None)
         self._epochs.pop(machine.id, None)
 
     def _has_lease(self, machine: Machine, member: Member) -> bool:
-        """Return whether *machine* believes in a lease of its own; paused ones aside."""
+        """Return whether *machine* believes that it holds the lease. Paused ones do not count."""
         now_ms = self.cluster.now_ms
         if machine.held_ms("node") > now_ms or _stood(machine, now_ms):
             return False
@@ -198,14 +205,14 @@ class Judge:
     # --- the disk ---------------------------------------------------------------------------------
 
     def asked(self, machine: Machine, order: Persist) -> None:
-        """Judge that a disk is asked in the order of tickets: who has one has all before it."""
+        """Check that writes are requested in ticket order, since a ticket implies earlier ones."""
         era, last = self._tickets.get(machine.id, ((0, 0), 0))
         if machine.era == era and order.ticket <= last:
             self.fail("S2 written in order", f"{machine.name}: {order.ticket} after {last}")
         self._tickets[machine.id] = (machine.era, order.ticket)
 
     def written(self, machine: Machine, order: Persist) -> None:
-        """Judge what is about to be written: one history, and quorums that meet."""
+        """Check a write before it happens: the logs must agree, and quorums must intersect."""
         first = order.entries[0].index if order.entries else 0
         kept = [each for each in machine.disk.entries if each.index < first]
         for number, entry in enumerate(order.entries):
@@ -215,7 +222,7 @@ class Judge:
                 self._quorums_meet(machine, _newest(machine.disk.snapshot.config, before), new)
 
     def _quorums_meet(self, machine: Machine, old: Voters, new: Voters) -> None:
-        """Judge that no two decide without each other; of a pair, the survivor does by proof."""
+        """Check that no two nodes commit independently. A two-node survivor needs proof."""
         if _weights(old) == _weights(new) or old.pair:
             return
         if new.newest.lineage != old.newest.lineage:
@@ -229,7 +236,7 @@ class Judge:
     # --- what is done outside ---------------------------------------------------------------------
 
     def spawned(self, machine: Machine, invocation: Invocation) -> None:
-        """Judge a start, a promote or a fencing at the moment it is begun."""
+        """Check a start, a promotion or a fencing at the moment that it is spawned."""
         member = _member(machine)
         if member is None:
             return
@@ -252,7 +259,7 @@ class Judge:
         self._held.pop(resource, None)
 
     def _is_of_its_term(self, machine: Machine, term: int, what: str) -> None:
-        """Judge that no order is older than what its node has seen, and that a lease was seen."""
+        """Check that an order is not older than its node's state, and that a lease was seen."""
         member = _member(machine)
         assert member is not None
         if term < member.ring.log.term and member.cluster_state.quorum.quorate:
@@ -303,7 +310,7 @@ class Judge:
                 self.fail("S6 one fencer", f"{machine.name}, {other.name}: {target.name}")
 
     def acted(self, machine: Machine) -> None:
-        """Judge the services after an agent ran on *machine*."""
+        """Check the services after an agent has run on *machine*."""
         self.services.check_copies()
         for resource in self.exclusive:
             held = self._held.get(resource)
@@ -327,7 +334,7 @@ class Judge:
             self._held[resource] = (target.node_id, known or target.disk.hard.boot_counter)
 
     def fenced(self, by: Machine, target: Machine, action: str) -> None:
-        """Judge a fencing at the moment it happens: a quorum must have intended it.
+        """Check a fencing when it takes effect: a quorum must have recorded the intent.
 
         To switch a machine on harms nobody, and its node may have joined anew since the fencing.
         """
@@ -357,7 +364,7 @@ class Judge:
     # --- what comes in ----------------------------------------------------------------------------
 
     def forged(self, machine: Machine, effects: list[heart_port.HeartEffect]) -> None:
-        """Judge what a packet that nobody sealed came to: an answer to a caller at the most.
+        """Check the effects of a corrupted packet: at most a reply to a caller.
 
         In a caller's packet only the proof of its address may be another's: then it says what the
         caller has sealed, of its features too, and that the caller has the key.
@@ -371,7 +378,7 @@ class Judge:
                 self.fail("S13 no forged packet changes anything", f"{machine.name}: {effect}")
 
     def reported(self, machine: Machine, frame: object) -> None:
-        """Judge what a heart tells its brain: nothing of a node that was removed."""
+        """Check that a heart reports nothing from a removed node to its brain."""
         if not isinstance(frame, PeerMessage | BeatHeard | PeerState):
             return
         if isinstance(frame, PeerState) and frame.reach is not Reach.UP:
@@ -387,7 +394,7 @@ class Judge:
     # --- clients ----------------------------------------------------------------------------------
 
     def replied(self, machine: Machine, call: Call) -> None:
-        """Remember an acknowledged change; judge what watchers are told."""
+        """Record an acknowledged change, and check the notifications that watchers get."""
         answer: Any = call.ok
         match call.request["do"]:
             case "commit" if call.done and answer and answer.get("changed"):
@@ -408,7 +415,7 @@ class Judge:
     # --- at rest ----------------------------------------------------------------------------------
 
     def final(self, contains: Any) -> None:
-        """Judge, at rest: acknowledged changes are everywhere, and little is kept."""
+        """Check on an idle cluster that acknowledged changes are everywhere, and nothing leaks."""
         self._delivery_judge.at_rest()
         for machine in self.cluster.members():
             member = _member(machine)
@@ -458,13 +465,13 @@ def _weights(voters: Voters) -> tuple[dict[int, int], ...]:
 
 
 def _newest(config: RingConfig, entries: list[LogEntry]) -> Voters:
-    """Return who counts after *entries*, which follow *config*."""
+    """Return the voters after *entries*, which follow *config*."""
     found = (voters_of(each) for each in reversed(entries))
     return next((voters for voters in found if voters is not None), Voters(config))
 
 
 def voters_on(machine: Machine) -> list[Voters]:
-    """Return who counted, by all that is on the disk of *machine*."""
+    """Return the voters of each configuration on the disk of *machine*."""
     found = [Voters(machine.disk.snapshot.config)]
     return found + [v for each in machine.disk.entries if (v := voters_of(each)) is not None]
 

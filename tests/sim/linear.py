@@ -1,4 +1,4 @@
-"""Whether a history of changes and reads could have been done one after the other.
+"""Checks whether a history of writes and reads is linearizable.
 
 The algorithm is Wing and Gong's with Lowe's memory of what was tried: each operation takes effect
 at one moment between its beginning and its end; what was never answered may have had its effect
@@ -17,7 +17,7 @@ Value = str | None
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """*key* was to go from *old* to *new*; *ended* is None while nobody knows whether it did."""
+    """A compare-and-set of *key* from *old* to *new*. *ended* is None if its outcome is unknown."""
 
     key: str
     began: float

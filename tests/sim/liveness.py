@@ -1,4 +1,4 @@
-"""What must come to be once nothing goes wrong any more: L1 to L5 and L7, as times and counts.
+"""The liveness invariants L1 to L5 and L7: what must happen, and how soon, after the faults end.
 
 Time counts from the last moment at which anything was done to a machine or to the network: a power
 switch that was told to act before peace may act after it. Nobody is waited for whom damping holds
@@ -19,11 +19,11 @@ if TYPE_CHECKING:
     from tests.sim.cluster import Cluster
 
 VIEW_MS: Final = 2_000
-"""L1: one view within *down* and so much."""
+"""L1: one view within the failure timeout plus this time."""
 LEADER_MS: Final = 3_000
-"""L2: a leader so much later."""
+"""L2: a leader within this further time."""
 EQUAL_MS: Final = 5_000
-"""L3: one document so much later."""
+"""L3: the same CIB on all nodes within this further time."""
 PLACED_MS: Final = 20_000
 """L4: all placed so much later. It takes an agent that hangs so long to run out of its time, and
 the DC so long to give up on a node that nobody has seen; all else is done in seconds.
@@ -31,23 +31,23 @@ the DC so long to give up on a node that nobody has seen; all else is done in se
 FENCING_MS: Final = 60_000
 """How much longer where the agent that fences may hang: so long is it waited for."""
 FOR_EVER_MS: Final = 600_000
-"""So long nobody is held out."""
+"""The longest time for which a node may be held out of the view."""
 PATIENCE: Final = 3
-"""The laws' times are for a cluster at rest; here agents and orders of before still come and go.
+"""The limits assume an idle cluster, but here earlier operations may still be finishing.
 
-Of a hundred seeds the slowest took three quarters of its law's time; this finds what never ends.
+Of a hundred seeds the slowest took three quarters of its limit; this finds what never ends.
 """
 VIEWS_MAX: Final = 20
-"""L7: so many views at one node are enough for all to find together."""
+"""L7: the most views that one node may go through before all nodes have merged."""
 KEY_MS: Final = ISOLATION_DELAY_MS + 5_000
 """How long a node needs that asks for the cluster's key over TCP, one node after the other."""
 
 
 class Liveness:
-    """Looks at a cluster at peace, again and again; fails where a law's time is over."""
+    """Polls a cluster without faults, and fails if an invariant's time limit is exceeded."""
 
     def __init__(self, cluster: Cluster, *, fencing_hung: bool = False, extra_ms: int = 0) -> None:
-        """Look from now on; *fencing_hung*: an agent that fences may hang from before."""
+        """Start checking. With *fencing_hung*, an earlier fence agent may still be hanging."""
         self.cluster = cluster
         self._fencing_hung = fencing_hung
         self._extra_ms = extra_ms
@@ -56,10 +56,10 @@ class Liveness:
         self._disturbances = cluster.disturbances
         self._views: dict[int, set[object]] = {}
         self.took_ms: dict[str, int] = {}
-        """How long each law took, the longest time."""
+        """The longest time that each invariant took to hold."""
 
     def look(self) -> None:
-        """Judge the cluster as it is now."""
+        """Check the present state of the cluster."""
         cluster = self.cluster
         members = [m.node.member for m in cluster.members() if m.node is not None]
         known = [member for member in members if member is not None]
@@ -96,7 +96,7 @@ class Liveness:
         self._judge("L3 equal documents", equal, limit_ms + EQUAL_MS)
 
     def placed(self, *, well: bool, why: str = "") -> None:
-        """Judge L4: whether all that should run does, and the policy engine wishes for no more."""
+        """Check L4: everything that should run is running, and the scheduler plans nothing more."""
         limit_ms = self.cluster.config.timers.down_ms + VIEW_MS + LEADER_MS + EQUAL_MS + PLACED_MS
         if self._fencing_hung:
             limit_ms += FENCING_MS
@@ -146,13 +146,13 @@ class Liveness:
             for cluster_state in scenes
         ]
 
-    def _judge(self, law: str, holds: bool, limit_ms: int) -> None:
+    def _judge(self, invariant: str, holds: bool, limit_ms: int) -> None:
         took_ms = self.cluster.now_ms - self._since_ms
         if holds:
             return
-        self.took_ms[law] = max(self.took_ms.get(law, 0), took_ms)
+        self.took_ms[invariant] = max(self.took_ms.get(invariant, 0), took_ms)
         if took_ms > PATIENCE * limit_ms:
-            self.cluster.judge.fail(law, f"not {took_ms} ms after the last fault")
+            self.cluster.judge.fail(invariant, f"not {took_ms} ms after the last fault")
 
 
 def _unexplained(member: Member, cluster: Cluster) -> str:

@@ -30,7 +30,7 @@ def identity_of(id: int) -> bytes:
 
 @dataclass
 class Disk:
-    """What survives: the newest of everything that was synced before the lights went out."""
+    """The contents of a disk: everything that was synced, and so survives a power cut."""
 
     snapshot: Snapshot
     hard: HardState = field(default_factory=HardState)
@@ -45,11 +45,11 @@ class Disk:
     former: bytes = b""
     coming: bytes = b""
     damage: Damage = Damage.CLEAN
-    """What the next start finds."""
+    """The damage that the next start finds."""
     blank: bool = False
     """It holds no cluster's state."""
     failing: str = ""
-    """Why it takes nothing now (`no space left on device`): no daemon can start on it either."""
+    """The error of all writes, such as `no space left on device`. No daemon can start then."""
     failed: bool = False
     """It failed in this boot, and is not written to again before the next."""
     slow_ms: int = 0
@@ -74,18 +74,18 @@ class Disk:
         )
 
     def rot(self) -> None:
-        """Lose the log; the checksums tell the next start."""
+        """Corrupt the log, so that the next start finds bad checksums."""
         self.entries = []
         self.damage = Damage.AMNESIAC
 
     def write_hard(self, order: Persist) -> None:
-        """Do what comes first of what `Persist` asks."""
+        """Write only the first part of a `Persist`, as before a power cut."""
         if order.hard is not None:
             self.hard = order.hard
             self.decided = (max(self.decided[0], order.decided), self.decided[1])
 
     def write(self, order: Persist) -> None:
-        """Do what `Persist` asks, all of it."""
+        """Write all of a `Persist`."""
         self.write_hard(order)
         if order.snapshot is not None:
             self.snapshot = order.snapshot
@@ -144,7 +144,7 @@ class Machine:
     number: int = 0
     """The node that the disk says it is, if that is not the system daemon number."""
     entered: int = 0
-    """How often a daemon entered a cluster without starting anew."""
+    """How often a daemon has joined a cluster without restarting."""
     out: str = ""
     """Whether it stays out of its cluster: until it `boots`, or for `ever`."""
     powered: bool = True
@@ -152,7 +152,7 @@ class Machine:
     direct: DirectPath = field(default_factory=DirectPath)
     node: Brain | None = None
     boots: int = 0
-    """Rises with each start of the daemon: what was under way for an earlier one is lost."""
+    """Increases with each start of the daemon. Events for an earlier run are dropped."""
     clock: Clock = field(default_factory=Clock)
     paused_until_ms: int = 0
     pauses_end_ms: set[int] = field(default_factory=set)
@@ -162,7 +162,7 @@ class Machine:
     fence_metadata: bytes = b""
     """Metadata of the fence agent. With `on` and `off`, a reboot is these two orders."""
     hung_ms: dict[str, int] = field(default_factory=dict)
-    """Until when the `heart` or the brain (`node`) of this boot alone stands still."""
+    """Until when the `heart` or the brain (`node`) hangs. A restart ends that."""
     services: dict[str, str] = field(default_factory=dict)
     """Resource -> `started` or `promoted`."""
     saved_attributes: str = ""
@@ -172,19 +172,19 @@ class Machine:
     is_outside_ring: bool = False
     """It never counts as a cluster node, even once it is no longer a remote node."""
     pending: deque[Persist] = field(default_factory=deque)
-    """Asked for and not synced yet: lost when the power goes."""
+    """Writes that are not synced yet, and are lost in a power cut."""
     children: dict[int, Invocation] = field(default_factory=dict)
     spawn_fails_until_ms: int = 0
-    """Until when no process can be begun: there is no memory left, or no descriptor."""
+    """Until when every spawn fails, as without memory or descriptors."""
     watchdog_fires_ms: int | None = None
-    """When the watchdog ends this machine, unless it is petted; None: it is not armed."""
+    """When the watchdog resets this machine unless it is fed; None if it is not armed."""
     notices: StoreDeathNotices | None = None
-    """What the heart of this boot has left for its supervisor, and for a crash kernel."""
+    """The death notices that the heart has stored for its supervisor and a crash kernel."""
     quits: list[int] = field(default_factory=list)
     prepared: PrepareLoss | None = None
     """The last loss of a leader that was planned in advance."""
     features: Range = FEATURES
-    """What the program that is installed here speaks: its next start goes by it."""
+    """The feature levels of the installed release, which apply from the next start."""
 
     @property
     def node_id(self) -> int:
@@ -198,7 +198,7 @@ class Machine:
 
     @property
     def is_up(self) -> bool:
-        """Return whether its daemon lives."""
+        """Return whether its daemon is running."""
         return self.powered and self.node is not None
 
     @property
@@ -231,7 +231,7 @@ class Machine:
         return self.host in ("", host)
 
     def held_ms(self, who: str) -> int:
-        """Return until when *who* (`heart`, `node` or `disk`) stands still."""
+        """Return until when *who* (`heart`, `node` or `disk`) is paused or hung."""
         if not self.hung_ms:
             return self.paused_until_ms
         return max(self.paused_until_ms, self.hung_ms.get(who, 0))

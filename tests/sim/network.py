@@ -1,4 +1,4 @@
-"""The network between simulated machines: which packets arrive, when, and what is left of them."""
+"""The simulated network, which delays, drops and corrupts packets."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ BAD_MS: Final = 300
 """How long a path's bad state lasts, on average."""
 BAD_LOSS: Final = 0.9
 LARGE: Final = 600
-"""What is larger is lost on a path for small packets alone."""
+"""Larger packets are dropped on a path in `narrow`."""
 
 Path = tuple[int, int]
 
@@ -23,9 +23,9 @@ class Network:
     def __init__(self, chance: Random) -> None:
         self.random = chance
         self.cut: set[frozenset[int]] = set()
-        """Pairs that are parted, both ways, on all links."""
+        """Pairs that are partitioned, in both directions and on all links."""
         self.deaf: set[Path] = set()
-        """(from, to): what is lost one way."""
+        """(from, to): paths that drop packets in one direction."""
         self.narrow: set[frozenset[int]] = set()
         """Pairs between which only small packets pass: an MTU black hole."""
         self.unplugged: set[tuple[int, int]] = set()
@@ -103,7 +103,7 @@ class Network:
         return path in self._bad
 
     def _clog(self, path: Path, clog_ms: int, now_ms: int) -> int:
-        """Return for how long *path* stands still now; it begins to, now and then."""
+        """Return for how long *path* is stalled. Stalls begin at random."""
         until = self._clogged_ms.get(path, 0)
         if until <= now_ms and self.random.random() < 0.002:
             until = self._clogged_ms[path] = now_ms + int(self.random.random() * clog_ms)

@@ -157,14 +157,17 @@ def judge(cluster: FaultyCluster, command: str, *, is_verbose: bool = False) -> 
     error = result.get("error", {})
     if error.get("code") == "internal-error":
         return "error", error["message"]
+
     refusals = {f["code"] for f in error.get("facts", {}).get("findings", ()) if f["force_code"]}
     if refusals & _GUARD_CODES:
         if _services(cluster) != places:
             return "error", "the refused operation has changed something"
+
         cluster.failed_starts.clear()
         forced = _run(cluster, f"{command} --force", is_verbose=is_verbose)
         if not forced["changed"] and not forced["ok"]:
             return "invalid", ""
+
         has_missed_target = "cannot-start" in refusals and cluster.failed_starts
         is_back = command.startswith("resource move") and _services(cluster) == places
         if before - cluster.running() or has_missed_target or is_back:
@@ -175,6 +178,7 @@ def judge(cluster: FaultyCluster, command: str, *, is_verbose: bool = False) -> 
         if _awaits_fencing(cluster):
             return "invalid", ""  # the change has not taken effect yet
         return "wrongly refused", error["message"]
+
     down = sorted(before - cluster.running())
     if unannounced := [part for part in down if not _is_announced(part, result)]:
         return "unannounced", f"{unannounced} after exit status {result['exit']}"

@@ -120,11 +120,13 @@ class Provisioning:
         def done() -> bool:
             if not (quorate := self.quorate()):
                 return False
+
             machine = quorate[0]
             assert machine.node is not None and machine.node.member is not None
             member = machine.node.member
             old = member.ledger.replica.cib
             version = (old.version.admin_epoch, old.version.epoch, old.version.num_updates)
+
             self._clients += 1
             request = Commit(
                 version,
@@ -135,6 +137,7 @@ class Provisioning:
                 1,
                 force=("*",),
             )
+
             call = self.ask(machine.id, request)
             boots = machine.boots
             self.until(lambda: call.done or machine.boots != boots, 20_000)

@@ -33,12 +33,14 @@ class RandomConfiguration:
         self.kinds: dict[str, str] = {}
         self.levels: list[tuple[str, int, str]] = []
         self.tickets: dict[str, bool] = {}
+
         self.has_utilization = self.chance(0.3)
         if self.has_utilization:
             strategies = ["balanced", "utilization", "minimal"]
             self.properties["placement-strategy"] = self.random.choice(strategies)
         if self.chance(0.15):
             self.properties["no-quorum-policy"] = self.random.choice(["ignore", "freeze", "demote"])
+
         for number in range(self.random.randint(1, 5)):
             self._add_service(number)
         self._add_relations()
@@ -162,6 +164,7 @@ class RandomConfiguration:
             self.properties["stonith-enabled"] = "false"
         elif kind in ("shared", "partial"):
             self._add_device("power", random.sample(nodes, len(nodes) - (kind == "partial")), {})
+
         if kind in ("own", "levels"):
             for node in nodes:
                 id = f"ipmi-{node}"
@@ -175,6 +178,7 @@ class RandomConfiguration:
                     self.levels.append(
                         (node, 1, f"ipmi-{random.choice(nodes)}" if self.chance(0.08) else id)
                     )
+
         if kind == "levels" and self.chance(0.5):
             self._add_device("pdu", random.sample(nodes, len(nodes) - self.chance(0.5)), {})
             self.levels += [(node, 2, "pdu") for node in nodes]
@@ -208,6 +212,7 @@ class RandomCluster(Planning):
         """The exit code of each start that fails, by resource and node."""
         self.failed_starts: set[str] = set()
         """The nodes on which a start has failed."""
+
         super().__init__(
             seed,
             len(plan.nodes),
@@ -217,12 +222,15 @@ class RandomCluster(Planning):
         )
         self.agent_models.append(UnfitStarts(self))
         self.switch.report({})
+
         self.boot()
         self.settle()
+
         self.commit(1, self._configure_nodes)
         for ticket, is_granted in plan.tickets.items():
             self.ask(1, TicketSet(ticket, (("granted", str(is_granted).lower()),)))
         self.settle()
+
         if len(plan.nodes) % 2 == 0 and plan.chance(0.4):
             self.add_witness()
         self._add_faults()
@@ -255,22 +263,27 @@ class RandomCluster(Planning):
             if nodes := self.active(id := random.choice(plan.primitives)):
                 self.ask(1, FailResource(id, random.choice(nodes)))
                 self.settle()
+
         if len(plan.nodes) > 2 and plan.chance(0.15):
             self.lose(random.choice(plan.nodes))
             self.run(10_000)
+
         for _ in range(random.randint(1, 3) if plan.chance(0.25) else 0):
             id = random.choice(plan.primitives)
             node = random.choice(plan.nodes)
             if node not in self.active(id):
                 self.unfit[id, node] = random.choice([1, 1, 5, 6])
+
         if self.witness is not None and plan.chance(0.3):
             self.witness.cut_off.update(random.sample(list(self.machines), random.randint(1, 2)))
             self.run(15_000)
             self.look()
+
         if plan.chance(0.08):
             self.switch.dead.add(random.choice(list(self.machines)))
         if self.switch.dead or plan.chance(0.5):
             self.test_fencing()
+
         self.check_readiness()
         self.run(3000)
 

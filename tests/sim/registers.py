@@ -1,4 +1,4 @@
-"""Two places of the document that clients change and read, each by what it saw; judged at the end.
+"""Two values in the CIB that clients read and compare-and-set, to check linearizability.
 
 A change is made from what a daemon shows and names the old value, so it is a compare-and-set. What
 a daemon shows may be old, but not older than the last change that it has acknowledged itself.
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 KEYS = ("r1", "r2")
 UNDONE = ("conflict", "refused")
-"""Answers after which nothing was changed, for certain."""
+"""Errors after which certainly nothing was changed."""
 
 
 class Registers:

@@ -1,4 +1,4 @@
-"""Clusters with a promotable clone and orders, and trouble that strikes while an operation runs."""
+"""Clusters with a promotable clone and orders, and faults that occur during an operation."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Sealing without cryptography, for simulation: a changed byte or another key does not open."""
+"""A cheap stand-in for encryption, which still rejects a changed byte or a wrong key."""
 
 from __future__ import annotations
 

@@ -75,8 +75,10 @@ class ServiceJudge:
         )
         if offline := [name for name in remotes if not cluster.online(name)]:
             return f"{offline[0]} is not connected"
+
         if held := held_resources_of(members[0].member.cluster_state):
             return f"the ownership record holds back {held}"
+
         nodes = {*remotes, *(machine.name for machine in members)}
         for primitive in resources.iterfind(".//primitive[@type='dummy']"):
             id = primitive.get("id")
@@ -85,6 +87,7 @@ class ServiceJudge:
                 return f"{id} is running on {cluster.active(id)}"
             if id in self.promotable and not self._primaries(id):
                 return f"{id} is not promoted"
+
         for replicas in resources.xpath("bundle/podman/@replicas"):
             states = list(cluster.inside().values())
             if len(states) != int(replicas) or "promoted" not in states:

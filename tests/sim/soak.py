@@ -1,4 +1,4 @@
-"""Long quiet trouble: loss and short stalls for hours, which must cost nobody anything."""
+"""A soak test: hours of packet loss and short stalls, which must cause no fencing."""
 
 from __future__ import annotations
 

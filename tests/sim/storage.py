@@ -1,4 +1,4 @@
-"""What a machine's disk keeps of clusters: entered, left, and entered again."""
+"""The state directory of a simulated machine, as its node joins and leaves clusters."""
 
 from __future__ import annotations
 
@@ -34,14 +34,15 @@ class Storage:
         disk = machine.disk
         boot_record = None
         failure = machine.disk.failing
+
         if isinstance(order, out.RememberStopped):
             machine.out = ("ever" if order.lasting else "boots") if order.on else ""
             return
-        if not isinstance(
-            order, out.DistrustLog
-        ):  # what was asked of the log before is written first
+        # Pending writes to the log complete first.
+        if not isinstance(order, out.DistrustLog):
             while machine.pending and not failure:
                 disk.write(machine.pending.popleft())
+
         match order:
             case out.DistrustLog(_, _, boot):
                 disk.disown(boot)
@@ -62,13 +63,14 @@ class Storage:
                 machine.out = ""
                 chance = self._cluster.random.getrandbits(56)
                 boot_record = disk.open(machine.node_id, self._cluster.psk, chance)
+
         stored = events.Stored(order.ticket, boot_record, failure)
         self._cluster._schedule_event(machine, STORED_MS, self._cluster._step_node, stored)
 
     def _begin(
         self, machine: Machine, snapshot: Snapshot, me: int, boot: int, keys: tuple[bytes, ...]
     ) -> None:
-        """Have a state on the disk that knows nothing of the one before, but for the own keys."""
+        """Replace the state on the disk, and keep only the node's own keys."""
         old = machine.disk
         machine.disk = type(old)(
             snapshot,

@@ -1,4 +1,4 @@
-"""TCP between simulated machines: in order and whole, or closed; a cut network stands still.
+"""Simulated TCP: data arrives complete and in order, or the stream closes. Partitions stall it.
 
 What is sent while a path is closed waits for it, as TCP does, until one end gives up.
 """
@@ -31,7 +31,7 @@ class Streams:
 
     cluster: Cluster
     refuses: bool = False
-    """Nobody listens: no stream is opened."""
+    """Whether all connections are refused."""
 
     def __post_init__(self) -> None:
         self._other: dict[End, End] = {}
@@ -91,7 +91,7 @@ class Streams:
             if self._lives(there):
                 self._give(there, event)
             elif (back := self._other.pop(there, None)) is not None:
-                # Whoever is gone resets what it gets.
+                # A peer that is gone answers with a reset.
                 self._other.pop(back, None)
                 self._give(back, events.StreamClosed(back[2], "ECONNRESET"))
 

@@ -1,4 +1,4 @@
-"""The power switch that all simulated machines share, as fence agents reach it."""
+"""The fence device that all simulated machines share, as fence agents see it."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from tests.sim.machine import Machine
 
 BOOT_MS: Final = 3000
-"""How long a machine takes from its power to its daemon."""
+"""The time from power-on to the start of the daemon."""
 
 ACTIONS: Final = "".join(
     f'<action name="{name}"/>' for name in ("on", "off", "reboot", "status", "list")
@@ -43,16 +43,16 @@ def is_of_switch(invocation: Invocation) -> bool:
 
 
 class Switch:
-    """Cuts and gives power; its answers are those of a fence agent."""
+    """Switches power off and on, and answers as a fence agent would."""
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
         self.dead: set[int] = set()
-        """Whose power is asked of a switch that has none itself."""
+        """The machines whose fence device has no power itself."""
         self.lies: set[int] = set()
-        """Of whom it says that it did what was asked, and did not."""
+        """The machines for which it reports success without acting."""
         self.refuses: set[int] = set()
-        """Whose power it reports, although it refuses to cut it."""
+        """The machines whose power it reports, but refuses to cut."""
         self.unreachable_until_ms = 0
         """Until when no agent reaches the switch. Agents wait for it."""
         self.login_ms = 0
@@ -117,12 +117,12 @@ class Switch:
         cluster.at(min(wait_ms, RETRANSMIT_MS) + self.login_ms, finish)
 
     def is_switching(self, invocation: Invocation) -> bool:
-        """Return whether *invocation* cuts the power of somebody whose switch answers."""
+        """Return whether *invocation* cuts the power of a machine whose device responds."""
         action, target = self._asked(invocation)
         return action in ("off", "reboot") and target is not None and target.id not in self.dead
 
     def target_of(self, invocation: Invocation) -> Machine:
-        """Return whose power *invocation* is about."""
+        """Return the machine that *invocation* targets."""
         target = self._asked(invocation)[1]
         assert target is not None
         return target
@@ -131,12 +131,14 @@ class Switch:
         """Do what an agent on *machine* asks for, and return how the agent exits."""
         action, target = self._asked(invocation)
         cluster = self._cluster
+
         if target is None and action in ("off", "reboot", "on"):
             return Exit(code=1, stderr=b"there is no such plug", took_ms=50)
         if target is not None and target.id in self.dead:
             return Exit(code=1, stderr=b"power switch does not answer", took_ms=50)
         if action in ("off", "reboot") and target is not None and target.id in self.refuses:
             return Exit(code=1, stderr=b"not supported in present state", took_ms=50)
+
         if action in ("off", "reboot", "on") and target is not None:
             if cluster.random.random() < cluster.faults.fence_fails:
                 cluster.observed.add("fence_fails")
@@ -146,6 +148,7 @@ class Switch:
                 cluster.at(cluster.random.randint(*cluster.faults.fence_unverified_ms), act)
             else:
                 act()
+
         if action == "status" and target is not None:
             return self._report(target, _lines(invocation).get("side", ""))
         if action == "list":
@@ -154,7 +157,7 @@ class Switch:
         return Exit(code=0, took_ms=50)
 
     def report(self, habits: dict[str, str]) -> None:
-        """Have devices report the power of machines, each by its own habit."""
+        """Set how each device reports the power of machines."""
         self.habits = habits
         for machine in self._cluster.machines.values():
             machine.fence_metadata = METADATA
@@ -197,7 +200,7 @@ class Switch:
         if target.id in self.lies or target.id not in self._cluster.machines:
             return
         self._cluster.observed.add("fencing")
-        # Nobody can call back what a slow switch was told before its target joined anew.
+        # A slow device cannot be stopped from acting, even after its target has rejoined.
         if node == target.node_id:
             self._cluster.judge.fenced(machine, target, action)
         if action != "on" and target.powered:

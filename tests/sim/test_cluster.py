@@ -137,7 +137,7 @@ def test_a_node_that_joins_and_has_not_heard_of_the_leader_yet_stops_nothing(see
     assert not [line for line in cluster.trace if " stop ok " in line]
 
 
-def test_what_a_probe_finds_running_is_started_nowhere_else():
+def test_resource_that_a_probe_finds_running_is_started_nowhere_else():
     # The engine would choose n1 if it did not know: the service must be found on n3 first.
     locations = "".join(
         f'<rsc_location id="{id}" rsc="db" node="{node}" score="{score}"/>'
@@ -161,7 +161,7 @@ def test_what_a_probe_finds_running_is_started_nowhere_else():
     assert [words.split()[1] for words in did] == ["stop", "start"]
 
 
-def test_what_a_lost_life_was_told_to_do_is_waited_for_no_longer():
+def test_orders_to_a_lost_boot_are_no_longer_awaited():
     cluster = create_cluster(constraints='<rsc_location id="l" rsc="db" node="n3" score="100"/>')
     cluster.until(cluster.at_rest, 10_000)
     cluster.faults.agent_ms = (3000, 3000)
@@ -218,10 +218,10 @@ def test_the_same_seed_gives_the_same_run():
     assert first.digest() == second.digest()
 
 
-@pytest.mark.parametrize("law", ["S7", "S1"])
-def test_recovery_without_fencing_is_caught(law: str, monkeypatch: pytest.MonkeyPatch):
+@pytest.mark.parametrize("invariant", ["S7", "S1"])
+def test_recovery_without_fencing_is_caught(invariant: str, monkeypatch: pytest.MonkeyPatch):
     """A rule broken on purpose: whoever is away counts as off. Nothing is over, then two run."""
-    if law == "S1":
+    if invariant == "S1":
         monkeypatch.setattr(Judge, "_is_recovered_in_time", lambda *_: None)
     # The ownership record would prevent both.
     monkeypatch.setattr(Controller, "_take_evidence", lambda *_: None)
@@ -237,7 +237,7 @@ def test_recovery_without_fencing_is_caught(law: str, monkeypatch: pytest.Monkey
     (where,) = cluster.active("vip")
     lost = int(where[1:])
     cluster.partition((lost,), tuple(id for id in cluster.machines if id != lost))
-    with pytest.raises(Violation, match=law):
+    with pytest.raises(Violation, match=invariant):
         cluster.run(30_000)
 
 
@@ -353,7 +353,7 @@ def test_messages_to_a_group_take_the_shortcut_and_hide_no_deadline_of_the_ring(
     assert len(watcher.replies) == 101
 
 
-def test_a_node_restored_from_an_old_backup_votes_for_nothing_until_it_has_the_log_anew():
+def test_node_restored_from_an_old_backup_does_not_vote_until_it_has_copied_the_log():
     cluster = Cluster(11, 3, resources=RESOURCES)
     cluster.boot()
     cluster.until(cluster.at_rest, 40_000)
@@ -379,7 +379,7 @@ def test_a_node_restored_from_an_old_backup_votes_for_nothing_until_it_has_the_l
     assert cluster.machines[3].disk.damage is Damage.CLEAN
 
 
-def test_what_no_message_carries_is_refused_in_words_and_ends_nobody():
+def test_oversized_request_is_rejected():
     cluster = create_cluster()
     cluster.until(cluster.at_rest, 40_000)
     leader = cluster.machines[1].node.member.cluster_state.leader  # type: ignore[union-attr]

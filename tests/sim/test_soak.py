@@ -15,6 +15,6 @@ def test_loss_and_short_stalls_cost_nobody_their_place(count: int):
     assert soaked(5, hours=2 / 60, count=count).judge.fencings == []
 
 
-def test_a_soak_that_costs_somebody_their_place_is_told():
+def test_soak_that_costs_a_node_its_membership_fails():
     with pytest.raises(Violation, match=r"L[67]"):
         soaked(5, hours=2 / 60, stall_ms=4000)

@@ -23,7 +23,7 @@ def _give_up_rights() -> None:
         os.setuid(_NOBODY)
 
 
-def test_without_rights_each_refusal_is_told_and_the_process_goes_on() -> None:
+def test_without_rights_each_refusal_is_reported_and_the_process_goes_on() -> None:
     reads, writes = os.pipe()
     child = os.fork()
     if not child:

@@ -31,7 +31,7 @@ def test_it_is_petted_by_bytes_and_disarmed_by_the_magic_letter(tmp_path: Path):
     os.close(reader)
 
 
-def test_what_is_no_watchdog_is_not_armed(tmp_path: Path):
+def test_file_that_is_not_a_watchdog_is_not_armed(tmp_path: Path):
     (tmp_path / "plain").touch()
     for path, why in (("plain", "Inappropriate ioctl"), ("none", "No such file")):
         watchdog = Watchdog(str(tmp_path / path), 7)

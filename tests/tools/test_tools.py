@@ -75,7 +75,7 @@ def shown(line: str, **env: str) -> str:
         ("crm_attribute -n x -l reboot -v 1 -s mine", Update(1, f"{SET}mine:x", "1", 0)),
     ],
 )
-def test_what_agents_write_is_a_transient_attribute(line: str, update: Any):
+def test_value_that_an_agent_writes_is_a_transient_attribute(line: str, update: Any):
     result = call(line, OCF_RESOURCE_INSTANCE="r")
     assert (result.status, result.transient, result.cib) == (0, (update,), None), result
 
@@ -165,7 +165,7 @@ def test_what_agents_write_is_a_transient_attribute(line: str, update: Any):
         ),
     ],
 )
-def test_what_agents_read_has_the_fields_shape(line: str, output: str):
+def test_value_that_an_agent_reads_has_pacemakers_format(line: str, output: str):
     assert shown(line) == output
 
 
@@ -186,7 +186,7 @@ def test_what_agents_read_has_the_fields_shape(line: str, output: str):
         "crm_attribute -P ^zz -l reboot -G",
     ],
 )
-def test_what_is_not_there_is_105_and_prints_nothing(line: str):
+def test_missing_attribute_exits_with_105_and_prints_nothing(line: str):
     result = call(line)
     assert (result.status, result.stdout) == (105, "")
     assert result.stderr or line.startswith("stonith_admin -Q")
@@ -241,7 +241,7 @@ def test_a_lasting_attribute_is_a_change_of_the_document():
     assert permanent_attributes(result.cib, "n1", "instance_attributes") == {}
 
 
-def test_what_is_so_already_is_no_change():
+def test_unchanged_value_is_no_change():
     same = ToolResult(cib=FACTS.cib)
     assert call("crm_attribute -l forever -n rack -v r1") == same
     assert call("crm_attribute -l forever -n other -D") == same
@@ -335,7 +335,7 @@ def test_the_status_is_found_by_the_patterns_of_agents():
     assert shown("crm_mon -1 --as-xml").splitlines()[2:-1] == text.splitlines()[1:-2]
 
 
-def test_what_is_not_served_says_so():
+def test_unsupported_call_says_so():
     for line in (
         "stonith_admin -I",
         "crm_resource -r vm --element -g id",
@@ -402,7 +402,7 @@ def test_a_ban_keeps_the_whole_clone_from_the_node():
     assert call("crm_resource -B -r db -N nobody").status == 105
 
 
-def test_where_nothing_runs_is_told_beside_the_output():
+def test_where_nothing_runs_is_reported_beside_the_output():
     result = call("crm_resource -r vm --locate")
     assert (result.status, result.stdout, result.stderr) == (0, "", "resource vm is NOT running\n")
 
@@ -449,7 +449,7 @@ def test_operations_end_in_complete_or_pending():
         ("crm_resource -C -r db -n monitor -I 10s", Cleanup("db", "", False, "monitor", 10_000)),
     ],
 )
-def test_what_others_do_is_asked_of_them(line: str, request: Any):
+def test_action_of_another_component_becomes_a_request(line: str, request: Any):
     result = call(line)
     assert (result.status, result.then) == (0, request)
 
@@ -477,7 +477,7 @@ def test_the_status_is_there_as_text_and_as_a_page():
     assert "<pre>Cluster Summary:" in shown("crm_mon --output-as=html")
 
 
-def test_what_a_ban_made_is_cleared():
+def test_constraint_of_a_ban_is_cleared():
     banned = call("crm_resource -B -r db -N n2").cib
     assert banned is not None
     facts = replace(FACTS, cib=banned)

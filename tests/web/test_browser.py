@@ -132,5 +132,5 @@ async def drag(page: Browser, here: str, there: str) -> None:
 
 
 @pytest.mark.gate
-def test_page_tells_the_whole_story_of_a_lost_node(tmp_path: Path):
+def test_page_shows_the_whole_failover_of_a_lost_node(tmp_path: Path):
     asyncio.run(play(tmp_path))

@@ -105,7 +105,7 @@ def test_members_that_just_agree_on_a_view_are_not_called_lost():
     assert shown["problems"] == []
 
 
-def test_what_is_down_comes_first_and_names_each_reason_once():
+def test_stopped_services_come_first_and_name_each_reason_once():
     once = 'n1, n2: failed to start: "no disk"; n3: it is in standby'
     down = service("z", why="the long form", why_brief=once)
     services = [service("a", "n1"), service("b", "n1", pending="start"), down]

@@ -86,7 +86,7 @@ async def test_link_is_good_once(visit):
 
 
 @visited()
-async def test_nothing_of_the_cluster_is_told_without_a_key(visit):
+async def test_nothing_of_the_cluster_is_revealed_without_a_key(visit):
     for method, path in (
         ("GET", "/events"),
         ("GET", "/then?ms=1000"),

@@ -93,7 +93,7 @@ def test_lone_view_of_a_starting_daemon_is_not_a_failure():
     assert alone["rows"]["web"]["note"] == "not running on any reachable node"
 
 
-def test_service_that_fails_and_runs_again_is_told():
+def test_service_that_fails_and_runs_again_is_reported():
     (story,) = failures_of(
         [
             event(50, "failure", "monitor", "n1", "mail", **DIED),

@@ -50,7 +50,7 @@ OVERVIEW = overview_of(
         ),
     ],
 )
-def test_wish_is_the_command_that_one_would_type(request, commands):
+def test_action_maps_to_the_command_that_one_would_type(request, commands):
     assert [" ".join(words) for words in commands_of(request, OVERVIEW)] == commands
 
 
@@ -71,6 +71,6 @@ def test_wish_is_the_command_that_one_would_type(request, commands):
         {"do": "restart", "resource": "web", "trial": True},
     ],
 )
-def test_wish_with_anything_but_known_names_is_refused(request):
+def test_action_with_anything_but_known_names_is_refused(request):
     with pytest.raises(Failed):
         commands_of(request, OVERVIEW)

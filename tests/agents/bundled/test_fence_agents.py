@@ -54,7 +54,7 @@ def test_metadata_is_also_answered_on_stdin(agent: str):
 
 
 @pytest.mark.parametrize("agent", sorted(FENCE_AGENTS))
-def test_missing_parameters_are_a_failure_that_is_told(agent: str):
+def test_missing_parameters_are_a_failure_that_is_reported(agent: str):
     for action in ("off", "sing"):
         answer = fence(agent, action, "n2")
         assert answer.code == 1 and answer.stderr.startswith(agent.encode())

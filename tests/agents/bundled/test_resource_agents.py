@@ -115,7 +115,7 @@ def test_nodes_on_one_machine_do_not_disturb_each_other(
     assert ask(host, type_, "monitor", **(http if type_ == "http" else {})).rc == 0
 
 
-def test_a_dummy_fails_as_it_is_told_but_a_probe_tells_the_truth(host: Host):
+def test_dummy_fails_on_request_but_its_probe_reports_the_real_state(host: Host):
     outcome = ask(host, "dummy", "start", fail="start monitor")
     assert (outcome.rc, outcome.reason) == (1, "simulated failure, as set by the parameter 'fail'")
     assert ask(host, "dummy", "monitor", fail="start monitor").rc == 7
@@ -201,7 +201,7 @@ def test_a_second_web_server_at_one_address_cannot_start(
     assert outcome.rc == 1 and "cannot listen" in outcome.reason
 
 
-def test_a_web_server_that_died_is_seen_and_started_anew(
+def test_a_web_server_that_died_is_seen_and_started_again(
     host: Host, http: dict[str, str], tmp_path: Path
 ):
     ask(host, "http", "start", **http)

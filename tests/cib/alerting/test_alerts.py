@@ -45,12 +45,12 @@ def test_a_recipients_settings_win_over_its_alerts():
     assert (dev.recipient, dev.timeout_ms, dict(dev.params)["level"]) == ("dev", 9000, "1")
 
 
-def test_what_is_disabled_is_not_called():
+def test_disabled_alert_is_not_called():
     off = pairs("meta_attributes", "m", enabled="false")
     assert alert_recipients(cib(f'<alert id="a" path="/x">{off}</alert>'), NOON) == ()
 
 
-def test_a_filter_names_what_is_told():
+def test_filter_selects_the_events_that_are_sent():
     xml = """<alert id="a" path="/x"><select><select_attributes>
         <attribute id="p" name="pingd"/></select_attributes><select_fencing/></select></alert>"""
     (teller,) = alert_recipients(cib(xml), NOON)

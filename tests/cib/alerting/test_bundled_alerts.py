@@ -19,7 +19,7 @@ __all__ = ["shell"]
         ("path=pcsx:webhook options secret_url=chat/hush", "must begin with https://"),
     ],
 )
-def test_a_wrong_alert_is_refused_with_the_cure(shell: Shell, words: str, refusal: str):
+def test_a_wrong_alert_is_refused_with_the_fix(shell: Shell, words: str, refusal: str):
     ran = shell(f"alert create {words}")
     assert ran.status == 1 and refusal in ran.err and "hush" not in ran.err
 

@@ -23,12 +23,12 @@ def _cib() -> Cib:
     )
 
 
-def test_what_is_packed_unpacks_to_the_document() -> None:
+def test_packed_cib_unpacks_to_the_same_document() -> None:
     cib = _cib()
     assert zlib.decompress(CibCompressor().pack(cib)) == cib.packed()
 
 
-def test_only_what_was_told_to_have_changed_is_looked_at_again() -> None:
+def test_only_parts_marked_as_changed_are_packed_again() -> None:
     packer = CibCompressor()
     cib = _cib()
     packer.pack(cib)

@@ -251,7 +251,7 @@ def test_garbage_is_refused(text: bytes) -> None:
 @pytest.mark.parametrize(
     "change", ('["\\u0000",null,"x"]', '["a b",null,"x"]', '["a",null,"\\ud800"]', '["",null,"x"]')
 )
-def test_what_no_xml_can_hold_is_refused(change: str) -> None:
+def test_value_that_xml_cannot_hold_is_refused(change: str) -> None:
     text = f'[1,[0,0,0],[0,0,0],[["cib","",0],[{change}],[],[],[]]]'.encode()
     with pytest.raises(Refused):
         apply(Cib.from_bytes(b"<cib/>"), Patch.from_bytes(text))

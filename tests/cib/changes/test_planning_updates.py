@@ -96,7 +96,7 @@ def test_a_document_that_is_kept_up_is_the_one_put_together(seed: int) -> None:
         situation = _changed(rng, situation)
 
 
-def test_only_what_has_changed_is_told_and_in_small_pieces() -> None:
+def test_only_changes_are_sent_and_in_small_pieces() -> None:
     many = [_history(f"r{n:04}", n) for n in range(3 * PIECE)]
     first = Situation(_configuration("a"), (_state("1", *many), _state("2")), ())
     written = UpdateWriter()

@@ -83,14 +83,14 @@ def test_a_retry_while_the_first_is_under_way_is_not_done_twice() -> None:
         replica.judge(proposal)
 
 
-def test_an_older_wish_than_the_last_is_not_done() -> None:
+def test_proposal_older_than_the_last_one_is_not_applied() -> None:
     replica = Replica(start())
     replica.apply(judged(replica, proposal_for(start(), with_resource(start(), "r"), seq=5)))
     with pytest.raises(Failed):
         replica.judge(proposal_for(start(), with_resource(start(), "s"), seq=4))
 
 
-def test_what_is_so_already_makes_no_entry() -> None:
+def test_change_without_effect_creates_no_entry() -> None:
     replica = Replica(start())
     answer = replica.judge(proposal_for(start(), start()))
     assert answer == ChangeCommitted(replica.cib.version, replica.cib.digest, changed=False)
@@ -124,7 +124,7 @@ def test_errors_of_the_checks_refuse_unless_they_are_forced() -> None:
         assert isinstance(Replica(start(), checks=[lambda *_: [finding]]).judge(forced), Change)
 
 
-def test_what_cannot_be_forced_is_refused_in_spite_of_force() -> None:
+def test_finding_that_cannot_be_forced_is_refused_despite_force() -> None:
     finding = Finding.error("odd", "r", "This is odd")
     with pytest.raises(Refused):
         Replica(start(), checks=[lambda *_: [finding]]).judge(
@@ -170,7 +170,7 @@ def test_a_proposal_comes_over_the_wire_as_it_was() -> None:
         Proposal.from_json({**proposal.to_json(), "seq": "1"})
 
 
-def test_what_will_not_be_committed_takes_only_what_was_judged_on_it_along() -> None:
+def test_abandoned_change_drops_only_the_changes_based_on_it() -> None:
     leader = Replica(start())
     other = Replica(start())
     first = judged(leader, proposal_for(start(), with_resource(start(), "r"), client="x"))

@@ -187,7 +187,7 @@ def _words(part: object) -> str:
 
 
 @given(PART)
-def test_a_rule_in_words_reads_back_as_it_was(part: object) -> None:
+def test_rule_as_text_reads_back_unchanged(part: object) -> None:
     from pcsx.cib.objects.rules import Rule
     from pcsx.shell.output.rules import condition_text
 

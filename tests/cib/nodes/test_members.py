@@ -14,7 +14,7 @@ TEXT = b"""<cib validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_ep
 </instance_attributes></node></nodes><resources/><constraints/></configuration></cib>"""
 
 
-def test_a_member_that_joined_anew_has_the_rings_id_and_keeps_its_attributes():
+def test_a_member_that_joined_again_has_the_rings_id_and_keeps_its_attributes():
     cib = with_ring_nodes(Cib.from_bytes(TEXT), {"n1": "1", "n2": "5"})
     assert members_of(cib) == [("1", "n1"), ("5", "n2")]
     assert attributes(cib)["n2"] == {"rack": "7"}

@@ -42,7 +42,7 @@ def test_the_resource_of_a_node_can_be_grouped_but_not_cloned(part: str):
 
 
 @pytest.mark.parametrize("part", ["", WEB, ALONE, BUNDLE])
-def test_what_needs_no_remote_node_is_taken(part: str):
+def test_configuration_that_needs_no_remote_node_is_accepted(part: str):
     assert check_remote(cluster(""), cluster(part), proposal()) == []
 
 

@@ -49,7 +49,7 @@ def test_nothing_of_the_configuration_is_dropped() -> None:
     ]
 
 
-def test_members_keep_their_ids_and_strangers_are_told() -> None:
+def test_members_keep_their_ids_and_strangers_are_reported() -> None:
     taken, _ = take_over(Cib.from_bytes(OLD))
     present = Cib.from_bytes(
         b'<cib><configuration><nodes><node id="1" uname="n1"/><node id="2" uname="n2"/></nodes>'

@@ -29,7 +29,7 @@ VALUES = st.text(st.characters(codec="utf-8", exclude_categories=("Cc", "Cs")), 
 
 
 @given(NAMES, VALUES, st.sampled_from(["instance_attributes", "utilization"]))
-def test_what_was_set_is_read_and_can_be_taken_away(name: str, value: str, kind: str):
+def test_attribute_can_be_set_read_and_deleted(name: str, value: str, kind: str):
     changed = with_attribute(CIB, "n1", name, value, kind)
     assert permanent_attributes(changed, "n1", kind) == {name: value}
     again = with_attribute(changed, "n1", name, None, kind)

@@ -49,7 +49,7 @@ def test_values_are_judged_by_the_options_kind(name: str, good: str, bad: str) -
     assert (finding.code, finding.severity) == ("option-value", Severity.ERROR)
 
 
-def test_an_unknown_option_is_told_with_the_nearest_known() -> None:
+def test_an_unknown_option_is_reported_with_the_nearest_known() -> None:
     (finding,) = check_options(CLUSTER, [("maintenence-mode", "true")], "s")
     assert (finding.code, finding.hint) == ("option-unknown", "Did you mean maintenance-mode?")
     assert list(check_options(CLUSTER, [("xyzzy", "1")], "s", unknown=None)) == []

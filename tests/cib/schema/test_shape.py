@@ -63,12 +63,12 @@ def test_the_first_document_fits() -> None:
         ),
     ),
 )
-def test_what_does_not_fit_is_named(inside: str, fault: str) -> None:
+def test_schema_violation_is_named(inside: str, fault: str) -> None:
     assert texts(cib(inside)) == [fault]
     assert not schema().validate(cib(inside).tree)
 
 
-def test_all_faults_are_told_with_their_places() -> None:
+def test_all_faults_are_reported_with_their_places() -> None:
     found = check_shape(cib("<nodes><node/><x/></nodes><tags><tag id='t'><y/></tag></tags>"))
     assert [f.subject for f in found] == [
         "/configuration/nodes/node",
@@ -91,7 +91,7 @@ def test_comments_are_no_attribute() -> None:
     assert check_shape(cib("<nodes><!-- hello --></nodes>")) == []
 
 
-def test_a_change_is_told_what_it_brings() -> None:
+def test_change_is_reported_with_the_findings_that_it_introduces() -> None:
     old = cib("<nodes><x/></nodes>")
     new = cib("<nodes><x/></nodes><tags><y/></tags>")
     assert [f.text for f in new_shape_findings(old, new)] == ["<y> is not allowed in <tags>"]

@@ -62,7 +62,7 @@ def test_without_enable_acl_everyone_may_everything() -> None:
     assert can(document("false"), Subject("nobody"), "//primitive", Mode.WRITE)
 
 
-def test_what_nobody_names_is_denied() -> None:
+def test_access_without_a_matching_permission_is_denied() -> None:
     assert not can(document(), Subject("nobody"), "//primitive", Mode.READ)
     with pytest.raises(NotAuthorised):
         readable(document(), Subject("nobody"))

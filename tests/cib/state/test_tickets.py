@@ -33,14 +33,14 @@ def test_standby_leaves_what_is_granted_and_cleanup_leaves_nothing():
     assert states_of(changed(cib, change_of("cleanup", "T"), 4)) == {}
 
 
-def test_what_a_ticket_manager_keeps_beside_it_stays_until_it_is_dropped():
+def test_ticket_managers_attributes_stay_until_the_ticket_is_dropped():
     cib = changed(BARE, TicketChange("T", (("owner", "42"), ("expires", "9"))), 1)
     cib = changed(cib, change_of("grant", "T"), 2)
     cib = changed(cib, TicketChange("T", dropped=("expires",)), 3)
     assert states_of(cib)["T"] == {"owner": "42", "granted": "true", "last-granted": "2"}
 
 
-def test_a_ticket_that_only_a_constraint_names_is_told_as_not_granted():
+def test_a_ticket_that_only_a_constraint_names_is_reported_as_not_granted():
     (values,) = plain_values(BARE)
     assert (values["id"], values["granted"], values["constraints"]) == ("T", False, ["bound"])
 

@@ -52,7 +52,7 @@ def test_shape_and_sense_are_judged_together() -> None:
     ]
 
 
-def test_who_has_no_right_is_told_so_first() -> None:
+def test_missing_permission_is_reported_before_other_findings() -> None:
     locked = with_child(
         start(),
         "crm_config",

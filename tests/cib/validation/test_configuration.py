@@ -59,7 +59,7 @@ def constraints(inside: str) -> Cib:
         "</primitive></resources><constraints>",
     ),
 )
-def test_what_excludes_each_other_is_told(inside: str) -> None:
+def test_mutually_exclusive_settings_are_reported(inside: str) -> None:
     assert "not-together" in codes(constraints(inside))
 
 
@@ -132,14 +132,14 @@ def test_each_fault_of_a_constraint_is_found(inside: str, code: str) -> None:
     assert codes(constraints(inside)) == [code]
 
 
-def test_all_faults_are_told_at_once() -> None:
+def test_all_faults_are_reported_at_once() -> None:
     found = codes(
         constraints("<rsc_order id='oo' first='x' then='y'/><rsc_ticket id='t' rsc='z'/>")
     )
     assert found == ["reference-unknown"] * 3 + ["ticket-missing"]
 
 
-def test_a_circle_of_orders_is_told_as_a_circle() -> None:
+def test_a_circle_of_orders_is_reported_as_a_circle() -> None:
     document = constraints(
         "<rsc_order id='o1' first='a' then='b'/><rsc_order id='o2' first='b' then='r'/>"
         "<rsc_order id='o3' first='r' then='a'/>"
@@ -174,7 +174,7 @@ def test_fencing_without_a_device_is_warned_of() -> None:
     assert check(cib(device, fencing="true")) == []
 
 
-def test_a_change_is_told_what_it_brings_and_not_what_was_there() -> None:
+def test_change_reports_new_findings_and_not_existing_ones() -> None:
     old = constraints("<rsc_order id='oo' first='x' then='b'/>")
     new = constraints("<rsc_order id='oo' first='x' then='b'/><rsc_ticket id='t' rsc='a'/>")
     assert [f.code for f in new_findings(old, new)] == ["ticket-missing"]
@@ -196,14 +196,14 @@ def whole(document: Cib) -> list[Finding]:
 
 @settings(max_examples=25, deadline=None, suppress_health_check=[HealthCheck.too_slow])
 @given(st.lists(elements(depth=2), min_size=2, max_size=4))
-def test_a_section_in_pieces_is_told_the_same_of_as_the_whole(children: list) -> None:
+def test_section_checked_in_pieces_has_the_same_findings_as_whole(children: list) -> None:
     inside = "".join(etree.tostring(child, encoding="unicode") for child in children)
     document = cib(f"<resources>{inside}</resources>")
     assert "resources" in document.sections
     assert check(document) == whole(document)
 
 
-def test_what_an_odd_section_is_told_is_the_same_in_pieces() -> None:
+def test_invalid_section_checked_in_pieces_has_the_same_findings() -> None:
     odd = resources("a", "b", "d").replace("<resources>", "<resources id='a' score='x'>", 1)
     more = "<constraints id='a'><rsc_order id='o1' first='d' then='b'/>"
     more += "<rsc_order id='o2' first='b' then='d'/><rsc_location id='l' rsc='c' node='m'/>"

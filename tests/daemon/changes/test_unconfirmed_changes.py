@@ -52,7 +52,7 @@ def test_a_trial_is_due_at_its_time_and_a_while_later_again() -> None:
     assert trials.deadline_ms == 60_000 + RETRY_MS
 
 
-def test_what_nobody_confirmed_is_taken_back() -> None:
+def test_unconfirmed_change_is_reverted() -> None:
     ledger = on_trial()
     fact, _ = undo_trial(ledger, timers_of(ledger), "0.2", at(60), origin="n1")
     assert isinstance(fact, CibChange)
@@ -62,13 +62,13 @@ def test_what_nobody_confirmed_is_taken_back() -> None:
     assert ledger.history.newest(1)[0].turns == ("undo", "0.2")
 
 
-def test_what_was_confirmed_stays() -> None:
+def test_confirmed_change_stays() -> None:
     ledger = on_trial()
     ledger.apply(2, decode(encode(ChangeConfirmed("0.2", "confirmed by u"))))
     assert timers_of(ledger).deadline_ms is None
 
 
-def test_what_was_changed_since_at_the_same_place_stays_and_the_reason_is_kept() -> None:
+def test_conflicting_later_change_prevents_the_revert_and_the_reason_is_kept() -> None:
     ledger = on_trial()
     changed(ledger, named(ledger.replica.cib, "newer"), 2)
     fact, _ = undo_trial(ledger, timers_of(ledger), "0.2", at(60), origin="n1")

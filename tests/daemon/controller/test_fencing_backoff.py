@@ -39,7 +39,7 @@ def test_after_too_many_failures_it_is_given_up_and_said_so():
     )
 
 
-def test_success_and_a_new_configuration_begin_anew():
+def test_success_and_a_new_configuration_reset_the_backoff():
     pauses = FencingBackoff()
     pauses.record_failure(2, "x", at(0), attempts_max=9)
     pauses.record_failure(3, "x", at(0), attempts_max=9)

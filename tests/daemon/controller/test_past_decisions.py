@@ -63,7 +63,7 @@ def _stored(disk: dict[int, tuple[bytes, bytes]], orders: list[WriteDecision]) -
             del disk[number]
 
 
-def test_what_the_disk_kept_is_there_after_a_restart_and_numbers_go_on() -> None:
+def test_stored_decisions_survive_a_restart_and_numbering_continues() -> None:
     disk: dict[int, tuple[bytes, bytes]] = {}
     decisions = Decisions()
     for job in range(KEPT_MAX + 2):
@@ -85,7 +85,7 @@ def test_a_decision_that_ran_when_the_daemon_ended_was_interrupted() -> None:
     assert Decisions([(orders[0].head, orders[0].body)]).kept[0].outcome == INTERRUPTED
 
 
-def test_what_the_disk_kept_in_pieces_is_passed_over() -> None:
+def test_incomplete_stored_decision_is_skipped() -> None:
     decisions = Decisions()
     decisions.record_job(0, NOON)
     _, [order] = decisions.store_decision(_SAME, after=0)

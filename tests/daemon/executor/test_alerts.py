@@ -55,7 +55,7 @@ def build_alerts(*tellers: AlertRecipient) -> Alerts:
     return alerts
 
 
-def test_an_operation_is_told_but_a_probe_that_found_what_was_expected_is_not():
+def test_an_operation_is_reported_but_a_probe_that_found_what_was_expected_is_not():
     assert operation_event("n1", record("monitor", 7, wanted=7)) is None
     assert operation_event("n1", record("start", 193, status=-1)) is None
     failed = operation_event("n1", record("monitor", 1, interval_ms=10_000))
@@ -75,7 +75,7 @@ def test_a_program_gets_the_events_variables_by_both_names():
     assert (env["level"], env["CRM_alert_timestamp_epoch"]) == ("2", "1767323045")
 
 
-def test_what_a_program_prints_shows_no_password():
+def test_output_of_an_alert_agent_shows_no_password():
     alerts = Alerts(Host(environment=(("https_proxy", "http://me:hush@p"),)), children=count(1))
     alerts.recipients = (
         AlertRecipient("a", "/bin/tell", "ops", (("api_key", "k123"),), 5000, "%H:%M"),

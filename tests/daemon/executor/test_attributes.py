@@ -17,14 +17,14 @@ def at(ms: int) -> Now:
     return Now(ms, datetime(2026, 1, 1, tzinfo=UTC))
 
 
-def test_without_a_delay_a_change_is_told_at_once():
+def test_without_a_delay_a_change_is_reported_at_once():
     attributes = Attributes()
     assert attributes.step(Update(1, "x", "5"), at(0)) == [AttributesToSend(1, (("x", "5"),))]
     assert attributes.step(Update(1, "x", None), at(1)) == [AttributesToSend(1, (("x", ""),))]
     assert attributes.deadline_ms is None
 
 
-def test_a_dampened_change_waits_and_a_further_one_begins_the_wait_anew():
+def test_dampened_change_waits_and_a_further_change_restarts_the_wait():
     attributes = Attributes()
     assert attributes.step(Update(1, "ping", "100", 5000), at(0)) == []
     assert attributes.step(Update(1, "ping", "0"), at(4000)) == []
@@ -108,7 +108,7 @@ def test_a_sum_is_made_of_what_is_there(text: str, current: str, value: str):
         max_size=30,
     )
 )
-def test_the_last_word_on_each_attribute_is_told_in_the_end(
+def test_last_value_of_each_attribute_is_eventually_published(
     story: list[tuple[int, str, str | None, int | None, int]],
 ):
     attributes = Attributes()

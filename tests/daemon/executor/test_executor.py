@@ -48,7 +48,7 @@ def words(effects: Iterable[ExecutorEffect]) -> list[str]:
     return [type(effect).__name__ for effect in effects]
 
 
-def test_a_start_is_told_pending_and_then_as_it_came_out():
+def test_start_is_reported_as_pending_and_then_with_its_result():
     rig = Rig()
     order = rig.obey("start", params=(("state", "x"),), target_rc=0)
     [pending] = rig.records()
@@ -62,7 +62,7 @@ def test_a_start_is_told_pending_and_then_as_it_came_out():
     assert record.changed_s == 1_700_000_001
 
 
-def test_record_pending_false_and_probes_are_told_once():
+def test_record_pending_false_and_probes_are_reported_once():
     rig = Rig()
     rig.obey("start", meta=(("record_pending", "false"),))
     assert words(rig.effects) == ["Spawn"]
@@ -70,7 +70,7 @@ def test_record_pending_false_and_probes_are_told_once():
     assert words(rig.effects) == ["Spawn"]
 
 
-def test_a_probe_that_finds_nothing_is_told_as_it_is():
+def test_a_probe_that_finds_nothing_is_reported_as_it_is():
     rig = Rig()
     rig.obey("monitor", target_rc=7)
     rig.end(1, 7)
@@ -125,7 +125,7 @@ def test_a_monitor_runs_again_its_interval_after_it_ended():
     assert rig.spawned() == [2]
 
 
-def test_a_monitor_is_told_at_first_and_when_its_outcome_changes():
+def test_a_monitor_is_reported_at_first_and_when_its_outcome_changes():
     rig = Rig()
     reported = []
     rig.obey("monitor", interval_ms=10_000)
@@ -147,7 +147,7 @@ def test_a_time_out_after_a_failure_is_a_change_too():
     assert (record.rc, record.status) == (1, OperationStatus.TIMEOUT)
 
 
-def test_a_monitor_ordered_twice_recurs_once_and_is_run_and_told_at_once():
+def test_a_monitor_ordered_twice_recurs_once_and_is_run_and_reported_at_once():
     rig = Rig()
     rig.monitored()
     again = rig.obey("monitor", interval_ms=10_000)
@@ -159,7 +159,7 @@ def test_a_monitor_ordered_twice_recurs_once_and_is_run_and_told_at_once():
     assert rig.spawned() == [3]
 
 
-def test_a_monitor_ordered_anew_while_it_runs_is_run_again_with_what_was_ordered():
+def test_a_monitor_ordered_again_while_it_runs_is_run_again_with_what_was_ordered():
     rig = Rig()
     rig.obey("monitor", interval_ms=10_000)
     first = rig.obey("monitor", interval_ms=10_000)
@@ -233,7 +233,7 @@ def test_a_delete_waits_for_its_turn_and_forgets_what_recurs():
 
 
 @pytest.mark.parametrize("task", ["start", "promote", "migrate_to", "migrate_from"])
-def test_what_could_run_twice_is_not_begun_without_the_lease(task: str):
+def test_operation_that_could_run_a_service_twice_needs_the_lease(task: str):
     rig = Rig(leased=False)
     order = rig.obey(task)
     assert rig.effects == [OrderRefused(order, "STALE")]
@@ -300,7 +300,7 @@ def test_without_parameters_the_digest_is_the_fields_own():
     assert rig.records()[0].digest == "f2317cad3d54cec5d7d7aa7d0bf35cf8"
 
 
-def test_what_forces_a_restart_and_what_is_secret_is_told_once_the_metadata_is_known():
+def test_restart_and_secret_parameters_are_reported_once_the_metadata_is_known():
     params = (("fake", "1"), ("passwd", "s"), ("state", "x"))
     unknown = Rig()
     known = Rig(metadata=METADATA)
@@ -507,7 +507,7 @@ def test_monitor_of_a_virtual_machine_fails_only_at_its_second_timeout():
     assert timed_out(rig, 3) == 2
 
 
-def test_what_is_in_flight_is_shown_with_its_age():
+def test_running_operation_is_shown_with_its_age():
     rig = Rig()
     rig.obey("start")
     rig.obey("notify")
@@ -632,7 +632,7 @@ def test_a_resource_whose_definition_is_gone_is_stopped_by_what_a_probe_found_it
     assert parameter_of(rig, "device") == "/dev/vda1"
 
 
-def test_a_start_that_failed_is_undone_by_what_it_was_told():
+def test_failed_start_is_stopped_with_the_parameters_that_it_got():
     rig = Rig()
     rig.obey("start", params=(("ip", "10.0.0.1"),))
     rig.end(rig.spawned()[-1], 1)
@@ -640,7 +640,7 @@ def test_a_start_that_failed_is_undone_by_what_it_was_told():
     assert parameter_of(rig, "ip") == "10.0.0.1"
 
 
-def test_what_waits_when_the_view_changes_is_never_begun_and_what_recurs_goes_on():
+def test_view_change_drops_queued_operations_and_keeps_recurring_ones():
     rig = Rig()
     rig.started("w")
     rig.monitored(resource="w")
@@ -677,7 +677,7 @@ def left(*, busy: bool = False, agent: tuple[str, str, str] = AGENT) -> Rig:
     return rig
 
 
-def test_what_runs_is_stopped_by_the_agent_that_started_it():
+def test_resource_is_stopped_by_the_agent_that_started_it():
     rig = Rig()
     rig.obey("start", params=IP)
     rig.end(rig.spawned()[-1])

@@ -22,7 +22,7 @@ def order(task: str = "monitor", resource: str = "web", timeout_ms: int = 20_000
     )
 
 
-def test_run_times_are_told_by_their_middle_and_their_slowest():
+def test_run_times_are_reported_by_their_middle_and_their_slowest():
     operation_log = OperationLog()
     for took_ms in range(1, 101):
         operation_log.record_call(order(), Exit(code=0, took_ms=took_ms), WELL, NOW)
@@ -56,7 +56,7 @@ def test_of_an_operation_that_hung_it_is_kept_what_it_said_and_did():
     assert operation_log.outputs("other") == []
 
 
-def test_what_went_well_is_no_story_and_does_not_end_one():
+def test_success_neither_starts_nor_ends_a_failure_record():
     operation_log = OperationLog()
     operation_log.record_call(order("start"), Exit(code=1), Outcome(1, OperationStatus.DONE), NOW)
     operation_log.record_call(order("start"), Exit(code=0), WELL, NOW)

@@ -30,7 +30,7 @@ from pcsx.values import Now, Tick
 from tests.daemon.fencing.fencer_support import AGENT, HOST, SAYS, Rig, agent, device
 
 
-def test_the_agent_is_told_action_plug_and_node_and_its_success_is_the_answer():
+def test_agent_gets_action_plug_and_node_and_its_success_is_the_answer():
     rig = Rig(device("d", ip="1.2.3.4"))
     rig.fence()
     assert rig.options == {"action": "off", "ip": "1.2.3.4", "nodename": "b", "plug": "b"}
@@ -323,7 +323,7 @@ def test_a_list_is_not_believed_for_a_device_that_was_changed():
     assert rig.fencer.known.can_fence("b", rig.now).can is None
 
 
-def test_a_device_that_is_told_no_target_and_has_no_list_reaches_nobody():
+def test_device_without_a_target_parameter_or_a_host_list_fences_no_node():
     rig = Rig(device("d", hosts=""), metadata=agent("off", "on", "status", plug=""))
     assert rig.fencer.known.can_fence("b", rig.now).can is False
 
@@ -409,7 +409,7 @@ def test_nothing_is_switched_without_the_lease():
     assert [done.reason for done in rig.done] == ["STALE: cannot confirm the leader's lease"]
 
 
-def test_a_case_is_void_as_long_as_no_agent_was_told_to_switch():
+def test_case_is_void_until_an_agent_was_asked_to_switch():
     rig = Rig(device("d", pcmk_delay_base="5s"))
     rig.fence()
     rig.step(CancelFencing(7))
@@ -419,7 +419,7 @@ def test_a_case_is_void_as_long_as_no_agent_was_told_to_switch():
     assert rig.done == [] and rig.fencer.cases == (8,)
 
 
-def test_a_case_that_is_left_to_another_ends_its_agent_and_may_be_told_again():
+def test_case_handed_to_another_node_ends_its_agent_and_may_be_ordered_again():
     rig = Rig(device("d"))
     rig.fence()
     child = rig.child

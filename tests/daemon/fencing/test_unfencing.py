@@ -52,7 +52,7 @@ def calls(rig: Rig) -> tuple[str, bool]:
 
 
 @pytest.mark.parametrize("levels", ["", "power disk1,disk2", "disk1 disk2 power"])
-def test_all_devices_of_storage_let_a_member_in_and_no_power_switch_stands_for_them(levels):
+def test_all_storage_devices_unfence_a_member_and_no_power_device_replaces_them(levels):
     rig = rig_with("power", "disk1", "disk2", levels=levels)
     rig.fence("a", "on", is_member=True)
     assert calls(rig) == ("disk1:on disk2:on", True)
@@ -86,7 +86,7 @@ def test_a_node_outside_of_the_cluster_gets_its_power_and_no_key():
     ("target", "action", "wanted"),
     [("a", "on", "disk:on"), ("b", "reboot", "power:off disk:off power:on")],
 )
-def test_no_agent_is_told_on_before_it_is_described(target, action, wanted):
+def test_agent_is_not_called_with_on_before_its_metadata_is_known(target, action, wanted):
     rig = rig_with("power", "disk", levels="power,disk", described=False)
     rig.fencer._is_metadata_loading = lambda _agent: True
     rig.fence(target, action, is_member=target == "a")

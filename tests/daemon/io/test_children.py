@@ -22,7 +22,7 @@ from tests.daemon.io.children_support import ENV, is_alive, run, shell, wait_gon
 from tests.waiting import in_time
 
 
-def test_a_child_is_told_by_its_code_and_both_outputs():
+def test_child_is_reported_with_its_exit_code_and_both_outputs():
     [exit] = run(shell("echo out; echo err >&2; exit 3"))
     assert (exit.code, exit.signal, exit.timed_out) == (3, None, False)
     assert (exit.stdout, exit.stderr) == (b"out\n", b"err\n")
@@ -48,7 +48,7 @@ def test_death_by_a_signal_names_the_signal():
 
 
 @pytest.mark.parametrize("naming", [None, []], ids=["unnamed", "named"])
-def test_what_cannot_begin_carries_the_errno(tmp_path: Path, naming: list[tuple[str, int]] | None):
+def test_failed_spawn_carries_the_errno(tmp_path: Path, naming: list[tuple[str, int]] | None):
     plain = tmp_path / "plain"
     plain.write_text("#!/bin/sh\n")
     garbage = tmp_path / "garbage"
@@ -110,7 +110,7 @@ def test_at_the_limit_nothing_of_the_group_outlives_a_leader_that_obeys(
     assert wait_gone(int(exit.stdout))
 
 
-def test_a_file_of_any_name_is_told_as_text(tmp_path: Path):
+def test_a_file_of_any_name_is_reported_as_text(tmp_path: Path):
     path = os.path.join(os.fsencode(tmp_path), b"a\xff\n\x1bb")
     Path(os.fsdecode(path)).touch()
     env = (*ENV, ("HELD", os.fsdecode(path)))
@@ -120,7 +120,7 @@ def test_a_file_of_any_name_is_told_as_text(tmp_path: Path):
     exit.evidence.encode()
 
 
-def test_what_is_hidden_is_in_no_output_and_no_evidence():
+def test_secret_appears_in_no_output_and_no_evidence():
     words = "echo pass=s3same; echo s3same >&2; exec sh -c 'sleep 60; :' s3same"
     child = replace(shell(words, timeout_ms=400), hidden=("s3same", "ab", ""))
     [exit] = run(child)

@@ -32,7 +32,7 @@ def test_a_call_is_a_message_with_its_path_member_and_values():
     assert message.body == ("one", "two")
 
 
-def test_what_is_no_message_is_refused():
+def test_invalid_message_is_refused():
     with pytest.raises(ValueError, match="little-endian"):
         remaining_size(b"B" + b"\0" * 15)
     with pytest.raises(ValueError, match="bytes"):

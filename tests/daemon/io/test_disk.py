@@ -55,7 +55,7 @@ def test_a_log_that_holds_little_is_read_with_little_memory(place: Path) -> None
     assert peak < 1024 * 1024
 
 
-def test_what_lies_behind_a_long_stretch_of_zeros_is_judged(place: Path) -> None:
+def test_data_behind_a_long_run_of_zeros_is_checked(place: Path) -> None:
     first = sorted((place / "wal").iterdir())[0]
     with first.open("r+b") as segment:
         segment.seek(1024 * 1024)
@@ -83,7 +83,7 @@ def test_each_life_has_a_higher_boot_counter_that_is_durable_before_it_begins(pl
         assert disk.recover(place).hard.boot_counter == counter
 
 
-def test_what_was_answered_is_there_at_the_next_start(place: Path) -> None:
+def test_acknowledged_write_is_present_at_the_next_start(place: Path) -> None:
     running = Running(place)
     hard = HardState(3, 1, 4, 2)
     answers = running.perform(
@@ -198,7 +198,7 @@ def test_a_lost_entry_makes_an_amnesiac_that_stays_one(place: Path) -> None:
     assert recovered.damage is Damage.AMNESIAC and recovered.hard.term == 8
 
 
-def test_an_amnesiac_is_one_no_more_when_it_has_the_log_anew(place: Path) -> None:
+def test_an_amnesiac_is_one_no_more_when_it_has_the_log_again(place: Path) -> None:
     damaged(place)
     running = Running(place)
     anew = Snapshot(40, 8, CONFIG, b"anew")
@@ -307,7 +307,7 @@ def test_whatever_call_fails_what_was_answered_is_there_and_nothing_is_answered_
     assert number > 20
 
 
-def test_a_full_disk_is_told_gives_up_its_ballast_and_is_noticed_when_it_has_room(
+def test_a_full_disk_is_reported_gives_up_its_ballast_and_is_noticed_when_it_has_room(
     place: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     running = Running(place)
@@ -338,7 +338,7 @@ def test_a_segment_that_cannot_be_prepared_leaves_no_file_and_nothing_open(
     assert not (place / "wal" / "spare").exists()
 
 
-def test_a_place_without_a_cluster_answers_every_wish_with_a_failure(tmp_path: Path) -> None:
+def test_directory_without_a_cluster_answers_every_request_with_a_failure(tmp_path: Path) -> None:
     running = Running(tmp_path / "nothing")
     answers = running.perform(Persist(1, HardState(1, 1, 1, 1)), Persist(2))
     running.close()
@@ -382,7 +382,7 @@ def test_what_is_decided_is_written_with_the_log_and_with_the_hard_state(place: 
     assert disk.begin_boot(place).decided == disk.recover(place).decided
 
 
-def test_a_log_begun_anew_knows_of_nothing_decided_in_the_one_that_was_lost(place: Path) -> None:
+def test_a_log_begun_again_knows_of_nothing_decided_in_the_one_that_was_lost(place: Path) -> None:
     running = Running(place)
     running.perform(Persist(1, HardState(1), entries=app(2, 9), decided=(8, 1)))
     running.perform(Persist(2, HardState(2), decided=(9, 1)))
@@ -394,7 +394,7 @@ def test_a_log_begun_anew_knows_of_nothing_decided_in_the_one_that_was_lost(plac
     assert {index for index, _ in disk.recover(place).decided} == {0}
 
 
-def test_an_end_that_is_told_keeps_no_segment_from_being_removed(place: Path) -> None:
+def test_an_end_that_is_reported_keeps_no_segment_from_being_removed(place: Path) -> None:
     running = Running(place)
     size = wal.SEGMENT_BYTES // 2 - 200
     for index in (2, 3, 4):

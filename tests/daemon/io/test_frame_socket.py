@@ -32,7 +32,7 @@ def test_frames_of_any_size_arrive_whole_and_in_order() -> None:
     assert not one.has_backlog
 
 
-def test_what_does_not_fit_is_dropped_whole_and_counted_and_nobody_waits() -> None:
+def test_frame_that_does_not_fit_is_dropped_whole_and_counted_without_blocking() -> None:
     one, two = pair()
     small = FrameSocket(one, backlog=RESERVE + 100_000)
     other = FrameSocket(two)

@@ -64,7 +64,7 @@ def test_hearts_find_each_other_carry_a_megabyte_and_miss_one_that_is_killed(tri
     assert figures["peers"]["2"]["links"][0]["reaches"] is True
 
 
-def test_what_is_not_ours_does_not_even_reach_the_heart(trio: Hearts) -> None:
+def test_foreign_packet_does_not_reach_the_heart(trio: Hearts) -> None:
     trio.listen(1, PeerState, node=2, reach=Reach.UP)
     trio.listen(1, PeerState, node=3, reach=Reach.UP)
     address = trio.config.node(1).addresses[0]

@@ -163,7 +163,7 @@ def test_input_does_not_end_with_the_daemon(agent: Path):
             os.kill(process, signal.SIGKILL)
 
 
-def test_agent_with_another_environment_is_started_anew(agent: Path):
+def test_agent_with_another_environment_is_started_again(agent: Path):
     async def act(children: Children, exits: asyncio.Queue[Exit]) -> None:
         children.load(1, program(agent))
         process = loaded(agent)
@@ -175,7 +175,7 @@ def test_agent_with_another_environment_is_started_anew(agent: Path):
     run(act)
 
 
-def test_agent_that_died_early_is_started_anew(agent: Path):
+def test_agent_that_died_early_is_started_again(agent: Path):
     async def act(children: Children, exits: asyncio.Queue[Exit]) -> None:
         children.load(1, program(agent))
         process = loaded(agent)

@@ -35,7 +35,7 @@ def _send(link: BoundLink, kind: int, flags: int, magic: int = MAGIC) -> bytes:
 
 
 @pytest.mark.parametrize(("kind", "flags"), [(BEAT, 0), (WHOLE, 0), (WHOLE, QUIET)])
-def test_what_may_bring_news_comes_to_the_socket_that_wakes(
+def test_packet_that_may_bring_news_goes_to_the_socket_that_wakes(
     link: BoundLink, kind: int, flags: int
 ) -> None:
     data = _send(link, kind, flags)
@@ -76,7 +76,7 @@ def test_a_pause_between_two_clocks_never_dates_a_beat_back(link, monkeypatch):
     assert link.receive_quiet()[2] >= before - 2
 
 
-def test_what_is_not_ours_comes_to_neither(link: BoundLink) -> None:
+def test_foreign_packet_goes_to_neither_socket(link: BoundLink) -> None:
     _send(link, BEAT, QUIET, magic=0x42)
     _send(link, BEAT, 0, magic=0x42)
     with pytest.raises(BlockingIOError):

@@ -57,7 +57,7 @@ def test_the_file_is_roots_comes_back_as_it_was_and_is_replaced_whole(tmp_path: 
 
 
 @pytest.mark.parametrize("text", ["nonsense\n", "127.0.0.1 x 00\n", "h 1 zz\n", "é\n", ""])
-def test_what_is_no_such_file_is_told(text: str, tmp_path: Path) -> None:
+def test_invalid_notice_file_is_reported(text: str, tmp_path: Path) -> None:
     (tmp_path / "panic").write_text(text)
     with pytest.raises(panic.Unreadable, match="panic"):
         panic.read(str(tmp_path / "panic"))

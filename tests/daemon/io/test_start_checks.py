@@ -79,7 +79,9 @@ def test_check_that_passed_is_repeated_only_after_a_change(machine: Machine):
         ("bad syntax in /etc/passwd:3", {"providers": ("volumes",)}, "faults"),
     ],
 )
-def test_what_moves_with_the_service_is_never_a_fault(machine: Machine, output, needs, kind):
+def test_dependency_that_moves_with_the_service_is_never_a_fault(
+    machine: Machine, output, needs, kind
+):
     (machine.place / "link").symlink_to("/srv/data")
     machine.agent(f"echo '{output.replace('LINK', str(machine.place / 'link'))}' >&2; exit 5")
     assert [*machine.results(**needs)] == [kind]

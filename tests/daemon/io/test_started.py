@@ -31,7 +31,7 @@ def test_a_start_is_on_record_before_it_begins_and_a_stop_ends_that(tmp_path: Pa
 
 
 @pytest.mark.parametrize("task", ["start", "stop"])
-def test_what_did_not_succeed_may_be_half_done(tmp_path: Path, task: str):
+def test_failed_operation_may_be_half_done(tmp_path: Path, task: str):
     do(tmp_path, task, "exit 1")
     assert started.read(str(tmp_path)) == (("web:0", replace(WEB, in_progress=True)),)
 

@@ -57,7 +57,7 @@ def test_others_have_their_turn_between_slices_and_while_bytes_are_made() -> Non
     assert Watched.maker is not None and Watched.maker is not threading.main_thread()
 
 
-def test_what_is_written_is_what_there_was_when_it_was_asked_for() -> None:
+def test_snapshot_holds_the_state_at_the_time_of_the_request() -> None:
     whole = ledger()
     before = whole.snapshot()
     still = whole.still()
@@ -70,7 +70,7 @@ def test_what_is_written_is_what_there_was_when_it_was_asked_for() -> None:
     assert still.to_bytes() == before != whole.snapshot()
 
 
-def test_what_is_written_is_read_in_a_thread_and_goes_on_as_it_was() -> None:
+def test_snapshot_is_read_in_a_thread_and_restores_the_same_state() -> None:
     whole = ledger()
     read = asyncio.run(states.decode(whole.snapshot()))
     assert read is not None and read.snapshot() == whole.snapshot()
@@ -79,5 +79,5 @@ def test_what_is_written_is_read_in_a_thread_and_goes_on_as_it_was() -> None:
 
 
 @pytest.mark.parametrize("state", [b"", b"{}", b"\xff123", packed(b'{"replica": 7}'), b"[1]"])
-def test_what_cannot_be_read_is_told(state: bytes) -> None:
+def test_unreadable_snapshot_is_reported(state: bytes) -> None:
     assert asyncio.run(states.decode(state)) is None

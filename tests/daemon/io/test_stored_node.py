@@ -106,7 +106,7 @@ def test_a_missing_member_file_is_named_and_the_node_waits_to_join(state):
 
 
 @pytest.mark.parametrize("lost", ["remote.json", "identity.key"])
-def test_a_remote_node_names_its_damaged_file_and_the_cure(tmp_path: Path, lost: str):
+def test_a_remote_node_names_its_damaged_file_and_the_fix(tmp_path: Path, lost: str):
     directory = StateDirectory(str(tmp_path))
     (tmp_path / "remote.json").write_bytes(b"")
     if lost == "remote.json":

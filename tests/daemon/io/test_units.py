@@ -242,7 +242,7 @@ def test_a_job_that_never_ends_times_out_and_can_be_given_up(tmp_path: Path):
     with_rig(tmp_path, body, web="active")
 
 
-def test_a_unit_that_changes_by_itself_is_told_and_one_that_we_change_is_not(tmp_path: Path):
+def test_unit_that_changes_externally_is_reported_and_one_that_we_change_is_not(tmp_path: Path):
     async def body(rig: Rig) -> None:
         await rig.do("web", "start")
         await rig.do("web", "monitor")

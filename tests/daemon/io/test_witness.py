@@ -60,7 +60,7 @@ def test_unreadable_tokens_do_not_end_the_daemon(files: Files, capfd: pytest.Cap
     assert capfd.readouterr().err.count("tokens.lock") == 2
 
 
-def test_a_witness_with_clusters_does_not_make_a_lost_identity_anew(files: Files):
+def test_witness_with_clusters_does_not_regenerate_a_lost_identity(files: Files):
     files.write_voter_state("0" * 32, VoterState(5, config_of(2)).to_bytes())
     with pytest.raises(Failed, match=r"identity\.key is missing"):
         WitnessDaemon(WitnessSettings(str(files.path), "127.0.0.1", 5451))

@@ -95,7 +95,7 @@ def test_with_a_code_both_ends_show_the_same_digits_and_both_must_agree():
         (("n2=192.0.2.2",), "web", "this node, n1, is not in the list of nodes"),
     ],
 )
-def test_a_wrong_request_is_told_before_anybody_is_asked(
+def test_a_wrong_request_is_reported_before_anybody_is_asked(
     words: tuple[str, ...], name: str, text: str
 ):
     network = create_network()
@@ -104,7 +104,7 @@ def test_a_wrong_request_is_told_before_anybody_is_asked(
     assert network.lines == []
 
 
-def test_all_faults_of_a_request_are_told_at_once():
+def test_all_faults_of_a_request_are_reported_at_once():
     network = create_network()
     network.found("n1=192.0.2.1", "n1=192.0.2.1", "-x=192.0.2.3", name="")
     assert len(str(refusal(network)).splitlines()) == 4
@@ -122,13 +122,13 @@ def test_loopback_for_some_nodes_only_is_refused_with_the_way_out():
     assert error.hint == "Specify its address, for example n2=192.0.2.1, or correct /etc/hosts."
 
 
-def test_an_address_that_means_nothing_is_told():
+def test_an_address_that_means_nothing_is_reported():
     network = create_network()
     network.found("n1=192.0.2.1", "n2=nowhere.example", "n3=192.0.2.3")
     assert str(refusal(network)) == "cannot resolve the host name nowhere.example"
 
 
-def test_a_node_that_nobody_knows_is_told_after_listening_for_it():
+def test_a_node_that_nobody_knows_is_reported_after_listening_for_it():
     network = create_network()
     network.found("n1=192.0.2.1", "n2=192.0.2.2", "n3")
     assert network.error is None
@@ -153,7 +153,7 @@ def test_a_node_that_nobody_knows_is_told_after_listening_for_it():
         ("EHOSTUNREACH", "n2: no route to 192.0.2.2"),
     ],
 )
-def test_a_closed_port_is_told_with_what_to_look_at(errno: str, text: str):
+def test_a_closed_port_is_reported_with_what_to_look_at(errno: str, text: str):
     network = create_network()
     network.closed["192.0.2.2"] = errno
     network.found()
@@ -181,7 +181,7 @@ def test_a_daemon_that_is_just_being_started_is_waited_for():
     assert network.founded is not None
 
 
-def test_a_wrong_key_is_told_and_nothing_is_given_away():
+def test_a_wrong_key_is_reported_and_nothing_is_given_away():
     network = create_network()
     network.machines["n3"].key = bytes(32)
     network.found()
@@ -192,7 +192,7 @@ def test_a_wrong_key_is_told_and_nothing_is_given_away():
     assert "bootstrap.key" in error.hint
 
 
-def test_a_node_without_a_key_is_told():
+def test_a_node_without_a_key_is_reported():
     network = create_network()
     network.machines["n2"].key = None
     network.found()
@@ -240,7 +240,7 @@ def test_with_a_code_setup_ends_in_time_where_no_person_comes():
     assert "is waiting for someone to run pcsx cluster accept" in str(refusal(network))
 
 
-def test_setup_keeps_those_that_came_when_told_so():
+def test_setup_keeps_the_nodes_that_came_online_if_asked_to():
     network = create_network()
     network.found(keep=True)
     network.stand("n1", "n2")
@@ -281,7 +281,7 @@ def test_the_founder_itself_must_be_in_no_cluster():
     assert str(refusal(network)) == "n1 already belongs to cluster mail"
 
 
-def test_a_daemon_of_another_name_is_told():
+def test_a_daemon_of_another_name_is_reported():
     network = create_network()
     network.found("n1=192.0.2.1", "db=192.0.2.2", "n3=192.0.2.3")
     assert str(refusal(network)) == "the daemon at the address of db reports its name as n2"
@@ -313,7 +313,7 @@ def test_clocks_far_apart_are_refused_but_by_force():
     assert [finding.code for finding in forced.founded.warnings] == ["clock"]
 
 
-def test_clocks_a_little_apart_are_told():
+def test_clocks_a_little_apart_are_reported():
     network = create_network()
     network.machines["n2"].skew_s = -5
     network.found()
@@ -363,7 +363,7 @@ def test_a_cluster_is_founded_at_the_highest_level_that_all_speak(founder, last,
     )
 
 
-def test_ring_that_no_node_reached_is_told_as_a_whole():
+def test_ring_that_no_node_reached_is_reported_as_a_whole():
     network = create_network()
     network.found()
     network.stand("nobody")

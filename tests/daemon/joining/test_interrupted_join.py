@@ -131,7 +131,7 @@ def test_five_nodes_join_at_the_same_moment(seed: int):
     cluster.until(lambda: len(cluster.members()) == 8 and cluster.at_rest(), 30_000)
 
 
-def test_member_without_quorum_is_told_at_once_that_it_is_in_the_cluster():
+def test_member_without_quorum_is_reported_at_once_that_it_is_in_the_cluster():
     cluster = start_cluster(3)
     token = token_of(cluster, 1)
     cluster.partition((1,), (2, 3))

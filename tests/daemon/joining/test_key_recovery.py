@@ -88,7 +88,7 @@ def test_who_counts_in_the_cluster_keeps_its_log():
         {"ask": "adopt", "lineage": 7},
     ],
 )
-def test_what_is_not_readable_or_not_allowed_is_told_and_gives_nothing(question: dict[str, Any]):
+def test_unreadable_or_forbidden_request_is_reported_and_reveals_nothing(question: dict[str, Any]):
     assert set(answer_to(question, "n3")) == {"error"}
 
 
@@ -200,7 +200,7 @@ def test_the_others_are_asked_in_turn_ever_more_slowly():
     assert moments[1] - moments[0] == 1000 and moments[-1] - moments[-2] == 10_000
 
 
-def test_a_call_that_nobody_answers_ends_by_itself():
+def test_unanswered_call_times_out():
     chance = Random(1)
     recall = KeyRecovery(Credentials(me("n3"), chance.randbytes), count(2, 2))
     recall.poll(THREE, 3, is_isolated=True, now=now(0))

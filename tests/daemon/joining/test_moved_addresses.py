@@ -57,14 +57,14 @@ def test_a_link_local_address_keeps_its_zone(host: str, new: str):
     assert found == ({3: (Address(new, 5450),)} if new else {})
 
 
-def test_addresses_are_read_as_they_were_told_and_nonsense_is_nothing():
+def test_announced_addresses_read_back_and_invalid_ones_are_ignored():
     addresses = {node.id: node.addresses for node in THREE.nodes}
     assert addresses_from_json(addresses_as_json(addresses)) == addresses
     for nonsense in (None, 7, {"x": ["192.0.2.1 1"]}, {"1": ["host 5450"]}, {"1": ["192.0.2.1"]}):
         assert addresses_from_json(nonsense) == {}
 
 
-def test_an_address_that_the_machine_lacks_and_a_silent_peer_are_told():
+def test_an_address_that_the_machine_lacks_and_a_silent_peer_are_reported():
     with socket.socket() as deaf:  # bound, and does not listen
         deaf.bind(("127.0.0.1", 0))
         peer = Address("127.0.0.1", deaf.getsockname()[1])

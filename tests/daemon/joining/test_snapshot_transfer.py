@@ -115,7 +115,7 @@ def test_a_stranger_is_given_nothing() -> None:
     assert [each.snapshot for each in trip.got] == [None]
 
 
-def test_what_does_not_come_in_time_and_what_breaks_off_is_told_once() -> None:
+def test_late_or_interrupted_transfer_is_reported_once() -> None:
     fetcher = SnapshotFetcher(Credentials(me("n3"), bytes), count(2, 2))
     (opening,) = fetcher.begin(ORDER, THREE, now(0))
     assert isinstance(opening, OpenStream) and fetcher.poll(now(FETCH_MS - 1)) == []
@@ -129,7 +129,7 @@ def test_what_does_not_come_in_time_and_what_breaks_off_is_told_once() -> None:
 
 
 @given(st.binary(max_size=300), st.integers(0, 400))
-def test_what_is_spelled_comes_back_the_same_and_what_is_cut_off_is_none(
+def test_encoded_snapshot_decodes_equal_and_a_truncated_one_is_rejected(
     state: bytes, cut: int
 ) -> None:
     payload = encode_snapshot(Snapshot(40, 3, THREE, state))

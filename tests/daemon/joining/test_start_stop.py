@@ -84,7 +84,7 @@ class Street:
                     self._to_asker(host, self.acceptors[host].send_json(stream, word))
 
 
-def test_stopped_nodes_start_and_one_that_is_off_is_told_with_what_to_do():
+def test_stopped_nodes_start_and_one_that_is_off_is_reported_with_what_to_do():
     street = Street("n2")
     answers = street.ask()
     assert answers["n2"] == {"ok": True, "already": False}

@@ -33,7 +33,7 @@ def test_a_key_is_on_the_disk_before_anybody_is_asked_for_it() -> None:
     assert part.tick(at(10_000 + REQUEST_INTERVAL_MS)) == [AskForKey(public_of(NEW))]
 
 
-def test_what_is_decided_is_gone_by_and_the_key_before_is_kept_one_back() -> None:
+def test_committed_key_is_used_and_the_previous_one_is_kept() -> None:
     part = Rekeying(2, OLD, coming=NEW)
     assert part.apply_committed(RING) == []
     assert part.apply_committed(CHANGED) == [AcceptIdentities((NEW, OLD)), WriteIdentity(NEW, OLD)]

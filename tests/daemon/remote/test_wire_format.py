@@ -21,7 +21,7 @@ def test_messages_and_rules_come_through():
 
 
 @pytest.mark.parametrize("text", ["", "?", "AAAA"])
-def test_what_is_not_a_message_is_refused(text: str):
+def test_invalid_message_is_refused(text: str):
     with pytest.raises(Malformed):
         decode_message(text)
 

@@ -54,7 +54,7 @@ def test_each_errand_is_done_once_and_answered_though_packets_are_lost(seed: int
     assert sorted(done) == [1, 2, 3, 4, 5]
 
 
-def test_what_is_worked_on_is_not_begun_twice_and_has_no_answer_yet() -> None:
+def test_request_in_progress_is_not_started_twice_and_has_no_answer_yet() -> None:
     server = DirectRequests()
     assert server.begin(1, errand(1))
     assert not server.begin(1, errand(1)) and server.cached_reply(1, errand(1)) is None
@@ -65,7 +65,7 @@ def test_another_life_of_a_node_has_errands_of_its_own() -> None:
     assert server.begin(1, errand(1)) and server.begin(1, errand(1, boot=2))
 
 
-def test_what_is_remembered_of_others_is_bounded() -> None:
+def test_remembered_requests_of_other_nodes_are_bounded() -> None:
     server = DirectRequests()
     for ticket in range(2 * CACHED_MAX):
         assert server.begin(1, errand(ticket))

@@ -67,7 +67,7 @@ def lines(call: Call) -> list[dict[str, Any]]:
     return [reply["progress"] for reply in call.replies]
 
 
-def test_quorum_is_told_whole_and_each_change_of_it() -> None:
+def test_quorum_is_reported_whole_and_each_change_of_it() -> None:
     cluster = start_cluster()
     call = watched(cluster, 1)
     (first,) = lines(call)
@@ -117,7 +117,7 @@ def test_who_names_the_last_revision_gets_the_rest_and_of_another_life_a_resync(
     assert {k: v for k, v in lines(other)[0].items() if k != "resync"} == after[-1]
 
 
-def test_what_the_heart_counts_is_in_the_store_by_the_names_of_the_manual() -> None:
+def test_heart_counters_are_in_the_store_under_the_documented_names() -> None:
     cluster = start_cluster()
     heart = cluster.machines[2].heart
     assert heart is not None
@@ -181,7 +181,7 @@ def noise(chance: Random, count: int) -> str:
     return "".join(chr(chance.randrange(0x10000, 0x10FFFF)) for _ in range(count))
 
 
-def test_bytes_are_counted_and_who_finds_no_room_is_told() -> None:
+def test_bytes_are_counted_and_a_client_over_the_limit_gets_an_error() -> None:
     alone = Alone()
     alone.write("view.shared.a", "é" * 65_000)
     alone.deliver()
@@ -247,7 +247,7 @@ def test_a_shared_key_has_a_name() -> None:
 
 
 @pytest.mark.parametrize("id", (1, 2))
-def test_what_clients_do_while_the_view_changes_counts_in_the_next_one(id: int) -> None:
+def test_client_actions_during_a_view_change_count_in_the_next_view(id: int) -> None:
     cluster = start_cluster()
 
     def leave(call: Call) -> None:

@@ -15,12 +15,12 @@ from pcsx.ring.codec import Malformed
 
 @settings(deadline=None, max_examples=40)
 @given(st.binary(max_size=200), st.integers(0, 3000))
-def test_what_was_packed_is_the_same_unpacked(piece: bytes, times: int):
+def test_packed_data_unpacks_unchanged(piece: bytes, times: int):
     data = b"\x01" + piece * times
     assert unpacked(packed(data)) == data
 
 
-def test_what_is_small_is_left_as_it_is():
+def test_small_data_is_not_compressed():
     data = b"\x01" * (PACK_FROM - 1)
     assert packed(data) is data
 
@@ -49,7 +49,7 @@ def test_a_bomb_is_refused():
         unpacked(bomb)
 
 
-def test_what_would_be_a_little_too_large_is_compressed_more():
+def test_data_slightly_over_the_limit_is_compressed_harder():
     chance = Random(1)
     words = ("server", "address", "cluster", "start", "monitor", "timeout", "interval", "node")
     text = " ".join(

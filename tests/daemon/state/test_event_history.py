@@ -118,7 +118,7 @@ def test_a_busy_month_fits_and_moves_never_push_out_a_failure():
     assert len(stored) < 3 * QUOTA_BYTES
 
 
-def test_a_restored_story_goes_on_like_the_original():
+def test_restored_history_continues_like_the_original():
     history = history_of(*(failure(at_s) for at_s in range(1, 6)), event(7, "stop"))
     restored = EventHistory.from_json(json.loads(json.dumps(history.to_json(), default=astuple)))
     later = failure(8), event(9, "start", "n2")

@@ -53,7 +53,7 @@ def test_the_digest_is_of_all_parameters_whatever_is_known_of_the_agent():
     assert [record(ORDER, metadata=known).digest for known in (None, RELOADS)] == [whole] * 2
 
 
-def test_names_are_told_whether_or_not_they_are_set():
+def test_names_are_reported_whether_or_not_they_are_set():
     op_record = record(ORDER, metadata=RELOADS)
     assert (op_record.restart_params, op_record.restart_digest) == (" b c ", digest_of({"b": "2"}))
     assert (op_record.secure_params, op_record.secure_digest) == (" c ", op_record.digest)

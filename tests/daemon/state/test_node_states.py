@@ -91,7 +91,7 @@ def test_a_running_stop_is_known_where_nothing_else_tells_that_the_resource_may_
     assert not NodeHistory([record("start", 0), stop]).stops
 
 
-def test_what_a_lost_node_was_told_to_begin_and_never_answered_for_may_run_there():
+def test_unanswered_start_on_a_lost_node_may_be_running_there():
     agent = ("ocf", "pcsx", "dummy")
     boot = Boot(1, 1)
     node_state = NodeTable()
@@ -108,7 +108,7 @@ def test_what_a_lost_node_was_told_to_begin_and_never_answered_for_may_run_there
     assert node.history.active == ["r1", "r4"], "a probe may have found what it was to find"
 
 
-def test_what_was_probed_on_a_lost_node_and_runs_elsewhere_is_not_held_for_it():
+def test_resource_probed_on_a_lost_node_and_running_elsewhere_is_not_held():
     agent = ("ocf", "pcsx", "dummy")
     boot = Boot(1, 1)
     node_state = NodeTable()

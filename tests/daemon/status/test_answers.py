@@ -16,7 +16,7 @@ def failures_of(*cases: Fencing, admitted: int = 5) -> dict[int, tuple[int, int]
     return {last.target: (last.case, times) for last, times in found}
 
 
-def test_failures_in_a_row_are_counted_by_target_and_the_last_one_is_told():
+def test_failures_in_a_row_are_counted_by_target_and_the_last_one_is_reported():
     assert failures_of(case(9, "failed"), case(4, "failed"), case(7, "failed", target=3)) == {
         2: (9, 2),
         3: (7, 1),

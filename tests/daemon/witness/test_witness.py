@@ -123,7 +123,7 @@ def test_a_node_attends_by_its_key_and_is_answered():
         (replace(PAIR, lineage=next_lineage(7, bytes(7))), "n1", "history has diverged"),
     ],
 )
-def test_who_is_not_of_a_cluster_with_this_state_is_told_and_not_heard(
+def test_caller_from_an_unknown_cluster_gets_an_error_and_is_ignored(
     known: RingConfig, name: str, fault: str
 ):
     stand = enrolled_stand()
@@ -169,7 +169,7 @@ def test_a_state_that_cannot_be_kept_answers_no_more():
     assert stand.received(line) == [] and not line.is_reachable
 
 
-def test_a_line_that_hears_nothing_ends_and_begins_anew():
+def test_silent_connection_is_closed_and_opened_again():
     stand = enrolled_stand()
     line = stand.line("n1")
     stand.ms = PAIR.timers.down_ms + 1
@@ -201,7 +201,7 @@ def test_garbage_ends_the_stream_and_changes_nothing(messages: list[bytes]):
 
 @settings(deadline=None, max_examples=40)
 @given(st.one_of(st.binary(max_size=400), st.dictionaries(st.text(), st.text()).map(repr)))
-def test_what_a_node_says_that_is_not_readable_harms_nobody(garbage: Any):
+def test_unreadable_message_from_a_node_does_no_harm(garbage: Any):
     stand = enrolled_stand(term=3)
     line = stand.line("n1")
     payload = garbage if isinstance(garbage, bytes) else b"{" + garbage.encode()

@@ -21,7 +21,7 @@ def test_the_same_parameters_mean_nothing() -> None:
     assert decided(cib) == []
 
 
-def test_what_can_be_reloaded_is() -> None:
+def test_reloadable_change_causes_a_reload() -> None:
     cib = cluster(
         primitive("x", params="ip=1 speed=9"),
         histories=running(
@@ -33,7 +33,7 @@ def test_what_can_be_reloaded_is() -> None:
     assert decided(cib) == ["reload-agent x a"]
 
 
-def test_what_cannot_be_reloaded_is_restarted() -> None:
+def test_change_that_is_not_reloadable_causes_a_restart() -> None:
     cib = cluster(
         primitive("x", params="ip=2 speed=9"),
         histories=running(
@@ -63,7 +63,7 @@ def test_another_agent_is_stopped_and_forgotten_before_the_new_one_starts() -> N
     assert decision.before("start x a") == ["delete x a", "stop x a"]
 
 
-def test_what_is_no_longer_configured_is_stopped_and_forgotten() -> None:
+def test_removed_resource_is_stopped_and_forgotten() -> None:
     old = {"a": history("gone", operation("gone", "start", 2))}
     decision = Decision(cluster(primitive("x"), histories=old))
     assert decision.before("delete gone a") == ["stop gone a"]

@@ -18,7 +18,7 @@ def test_asking_twice_gives_the_same_action() -> None:
     assert [action.id for action in work.actions] == [1, 2]
 
 
-def test_what_was_required_once_stays_required() -> None:
+def test_required_action_stays_required() -> None:
     work = cluster("a")
     rsc = add_primitive(work, "x")
     stop = ensure_action(work, rsc, "stop", work.nodes[0], required=True)

@@ -26,7 +26,7 @@ def test_a_resource_that_may_not_is_stopped_first() -> None:
     assert decision.before("start x b") == ["stop x a"]
 
 
-def test_what_must_stop_with_another_resource_does_not_migrate() -> None:
+def test_resource_that_must_stop_with_another_does_not_migrate() -> None:
     base = primitive("base")
     apart = f'<rsc_location id="m" rsc="base" node="b" score="INFINITY"/>{AWAY}{order("base", "x")}'
     both = {"a": started("base") + MONITORED}

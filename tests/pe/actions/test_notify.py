@@ -4,7 +4,7 @@ KEY = "x_pre_notify_start_0"
 TOLD = clone("c", primitive("x"), "notify=true")
 
 
-def test_what_runs_is_told_before_and_after_another_instance_starts() -> None:
+def test_running_instances_are_notified_before_and_after_another_starts() -> None:
     decision = Decision(cluster(TOLD, histories={"a": started("x")}))
     notes = [action for action in decision.transition.actions if action.task == "notify"]
     notified = sorted((action.key, action.node) for action in notes if action.node)

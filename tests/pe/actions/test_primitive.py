@@ -19,15 +19,15 @@ def test_every_way_between_two_roles_ends() -> None:
                 assert seen < 5, (role, target)
 
 
-def test_what_runs_where_it_should_needs_nothing() -> None:
+def test_resource_on_its_assigned_node_needs_no_action() -> None:
     assert decided(cluster(primitive("x"), histories={"a": started("x")})) == []
 
 
-def test_what_does_not_run_is_started() -> None:
+def test_stopped_resource_is_started() -> None:
     assert decided(cluster(primitive("x"))) == ["start x a"]
 
 
-def test_what_is_disabled_is_stopped() -> None:
+def test_disabled_resource_is_stopped() -> None:
     disabled = primitive("x", meta="target-role=Stopped")
     assert decided(cluster(disabled, histories={"a": started("x")})) == ["stop x a"]
 
@@ -45,7 +45,7 @@ def test_a_failed_resource_is_stopped_and_started() -> None:
     ]
 
 
-def test_what_is_active_twice_is_stopped_everywhere_and_started_once() -> None:
+def test_resource_active_twice_is_stopped_everywhere_and_started_once() -> None:
     twice = {"a": started("x"), "b": started("x")}
     assert decided(cluster(primitive("x"), histories=twice)) == [
         "start x a",
@@ -60,7 +60,7 @@ def test_with_stop_unexpected_the_expected_copy_is_left_alone() -> None:
     assert decided(cluster(kept, histories=twice)) == ["stop x b"]
 
 
-def test_what_is_unmanaged_is_neither_stopped_nor_started() -> None:
+def test_unmanaged_resource_is_neither_stopped_nor_started() -> None:
     unmanaged = primitive("x", meta="is-managed=false target-role=Stopped")
     assert decided(cluster(unmanaged, histories={"a": started("x")})) == []
     assert decided(cluster(primitive("x", meta="is-managed=false"))) == []

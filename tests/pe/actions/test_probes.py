@@ -7,7 +7,7 @@ def test_every_node_is_asked_before_anything_starts() -> None:
     assert decision.step("probe x a").target_rc == 7
 
 
-def test_a_node_that_told_already_is_not_asked_again() -> None:
+def test_node_that_has_reported_is_not_probed_again() -> None:
     cib = cluster(primitive("x"), probed=False, histories={"a": stopped("x")})
     assert decided(cib) == ["probe x b", "start x a"]
 

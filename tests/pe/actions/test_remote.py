@@ -20,6 +20,6 @@ def moving_remote() -> Cib:
     return Cib.from_bytes(text.replace(b"</status>", state.encode()))
 
 
-def test_what_leaves_a_remote_node_stops_before_its_connection_migrates():
+def test_resource_leaving_a_remote_node_stops_before_the_connection_migrates():
     decision = small.Decision(moving_remote())
     assert "stop x r" in decision.before("migrate_to r a")

@@ -140,7 +140,7 @@ def test_a_dependent_of_the_promoted_role_goes_to_the_promoted_instance():
     assert place_of(rsc) == "b"
 
 
-def test_what_the_dependents_of_the_promoted_role_prefer_counts_for_promotion():
+def test_preferences_of_the_promoted_roles_dependents_count_for_promotion():
     work = cluster("a b")
     clone = promotable(work, 2, active="a b")
     node_of(work, "a").attrs["master-p"] = node_of(work, "b").attrs["master-p"] = "5"
@@ -150,7 +150,7 @@ def test_what_the_dependents_of_the_promoted_role_prefer_counts_for_promotion():
     assert roles(clone)["p:1"] == Role.PROMOTED
 
 
-def test_an_instance_without_node_is_told_as_inactive_and_stops():
+def test_an_instance_without_node_is_reported_as_inactive_and_stops():
     work = cluster("a")
     clone = promotable(work, 2, active="a")
     node_of(work, "a").attrs["master-p"] = "5"
@@ -159,7 +159,7 @@ def test_an_instance_without_node_is_told_as_inactive_and_stops():
     assert "p:1 promotion score (inactive): -INFINITY" in work.score_lines
 
 
-def test_only_the_place_that_was_kept_is_told_as_reason():
+def test_only_the_place_that_was_kept_is_reported_as_reason():
     work = cluster("a b c")
     clone = add_clone(work, "c", 3, active="b c")
     for rsc in clone.walk():

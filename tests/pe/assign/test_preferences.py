@@ -116,7 +116,7 @@ def test_equal_attributes_count_instead_of_equal_nodes():
     assert scores_of(primary) == {"a": 5, "b": 5, "c": 0}
 
 
-def test_upward_the_wishes_of_primaries_are_added_to_a_copy():
+def test_upward_the_preferences_of_primaries_are_added_to_a_copy():
     work = cluster("a b")
     primary = add_primitive(work, "p", "b=4")
     dependent = add_primitive(work, "d", "a=1")

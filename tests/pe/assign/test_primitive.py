@@ -43,7 +43,7 @@ def test_at_score_0_it_goes_where_there_is_less():
     assert place_of(rsc) == "a"
 
 
-def test_what_is_to_be_stopped_is_forbidden_everywhere():
+def test_resource_to_be_stopped_is_forbidden_everywhere():
     work = cluster("a")
     rsc = add_primitive(work, "x", "a=100")
     rsc.next_role = Role.STOPPED
@@ -109,7 +109,7 @@ def test_a_primary_that_runs_nowhere_stops_those_that_must_be_with_it():
     assert scores_of(dependent) == {"a": NEVER}
 
 
-def test_a_wish_that_would_leave_no_node_is_dropped():
+def test_preference_that_would_leave_no_node_is_dropped():
     work = cluster("a")
     primary = add_primitive(work, "p")
     dependent = add_primitive(work, "d")
@@ -167,7 +167,7 @@ def test_a_connection_with_a_node_brings_its_node_online_and_without_one_takes_i
         )
 
 
-def test_the_members_of_a_group_are_together_where_they_wish_most():
+def test_group_members_are_placed_together_on_their_best_node():
     work = cluster("a b")
     group = add_group(work, "g", "m1 m2 m3")
     group.children[0].allowed[node_of(work, "a")] = 5
@@ -177,7 +177,7 @@ def test_the_members_of_a_group_are_together_where_they_wish_most():
     assert place_of(group) == "b"
 
 
-def test_what_comes_after_a_member_without_node_stops_what_comes_before_stays():
+def test_members_after_an_unplaced_one_stop_and_earlier_ones_stay():
     work = cluster("a")
     group = add_group(work, "g", "m1 m2 m3")
     group.children[1].next_role = Role.STOPPED
@@ -193,7 +193,7 @@ def test_assigning_a_member_assigns_its_group():
     assert [place_of(member) for member in group.children] == ["a", "a"]
 
 
-def test_a_node_that_only_its_state_rules_out_is_told():
+def test_a_node_that_only_its_state_rules_out_is_reported():
     work = cluster("a b")
     rsc = add_primitive(work, "x", "a=5")
     node_of(work, "a").standby = True
@@ -202,7 +202,7 @@ def test_a_node_that_only_its_state_rules_out_is_told():
     assert (Why.NODE_UNAVAILABLE, "x", "a", ("it is in standby",)) in work.notes
 
 
-def test_a_wish_of_a_dependent_is_told_where_it_changes_something():
+def test_preference_of_a_dependent_is_reported_where_it_changes_something():
     work = cluster("a b")
     primary = add_primitive(work, "p")
     dependent = add_primitive(work, "d", "b=3")

@@ -19,7 +19,7 @@ def spacious(names, **capacity):
     return work
 
 
-def test_a_node_without_room_is_forbidden_after_the_scores_are_told():
+def test_a_node_without_room_is_forbidden_after_the_scores_are_reported():
     work = spacious("a b", a=1, b=2)
     rsc = add_primitive(work, "x", "a=100")
     rsc.utilization = {"cpu": 2}
@@ -62,7 +62,7 @@ def test_where_nothing_can_hold_all_the_roomiest_node_takes_what_it_can():
     assert place_of(first) == "b"
 
 
-def test_where_capacity_counts_those_that_wish_more_are_served_first():
+def test_with_utilization_stronger_preferences_are_served_first():
     work = spacious("a", a=1)
     first = add_primitive(work, "x")
     second = add_primitive(work, "y", "a=10")
@@ -71,7 +71,7 @@ def test_where_capacity_counts_those_that_wish_more_are_served_first():
     assert (place_of(first), place_of(second)) == (None, "a")
 
 
-def test_capacities_and_uses_are_told_on_demand():
+def test_capacities_and_uses_are_reported_on_demand():
     work = spacious("a", a=2)
     work.show_scores = False
     work.show_utilization = True

@@ -14,7 +14,7 @@ def test_nothing_restarts_before_what_it_depends_on_has_been_found() -> None:
     assert {"probe x a", "probe x b"} <= set(decision.before("stop y b"))
 
 
-def test_what_waits_for_a_stop_waits_for_the_probes_too() -> None:
+def test_action_that_waits_for_a_stop_waits_for_the_probes_too() -> None:
     off = primitive("x", meta="target-role=Stopped")
     cib = cluster(
         off + primitive("y"),

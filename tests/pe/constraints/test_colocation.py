@@ -126,7 +126,7 @@ def test_members_of_a_group_are_tied_to_the_one_before():
     assert not made.explicit
 
 
-def test_what_lives_in_a_bundle_is_tied_to_its_container():
+def test_resource_in_a_bundle_is_colocated_through_its_container():
     bundle = (
         '<bundle id="b"><docker image="i" replicas="1"/>'
         '<network ip-range-start="10.0.0.2" control-port="3121"/>'

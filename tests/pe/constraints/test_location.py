@@ -74,7 +74,7 @@ def test_a_pattern_names_the_resources_at_the_top_that_it_finds_or_does_not():
         assert [scores(work.by_id[name])["a"] for name in ("web1", "db1")] == expected
 
 
-def test_a_broken_pattern_is_told_and_names_nothing():
+def test_a_broken_pattern_is_reported_and_names_nothing():
     work = work_of(
         document(primitive("x"), '<rsc_location id="l" rsc-pattern="(" node="a" score="4"/>')
     )

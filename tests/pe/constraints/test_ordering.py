@@ -40,7 +40,7 @@ def test_an_asymmetric_order_has_no_inverse() -> None:
     assert Decision(cib).before("stop x a") == []
 
 
-def test_what_must_come_first_and_will_not_start_keeps_the_other_from_starting() -> None:
+def test_first_resource_that_cannot_start_blocks_the_second() -> None:
     off = primitive("x", meta="target-role=Stopped")
     assert decided(cluster(off + primitive("y"), constraints=order("x", "y"))) == []
     optional = order("x", "y", kind="Optional")

@@ -96,7 +96,7 @@ def test_without_quorum_each_resource_has_the_cause_and_the_screen_is_not_filled
     assert lines == []
 
 
-def test_what_is_meant_to_rest_or_about_to_start_needs_no_hint() -> None:
+def test_resource_meant_to_be_stopped_or_about_to_start_needs_no_hint() -> None:
     for meta in ("target-role=Stopped", "is-managed=false", ""):
         cib = cluster(primitive("web", meta=meta), histories=dict.fromkeys("ab", stopped("web")))
         assert hints_in(cib) == ({}, [])

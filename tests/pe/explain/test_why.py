@@ -54,7 +54,7 @@ def failed(name: str, text: str = "no such port") -> str:
     return history(name, entry)
 
 
-def test_what_a_lost_node_ran_waits_for_its_fencing_and_tells_what_became_of_that() -> None:
+def test_resource_of_a_lost_node_waits_for_fencing_and_shows_its_outcome() -> None:
     cib = cluster(primitive("web"), lost="b", fencing=True, histories={"b": started("web")})
     assert "It is waiting for b to be fenced." in why(cib, "web")
     explanation = story(cib)
@@ -141,7 +141,7 @@ def test_failures_tell_how_often_when_and_with_which_words_and_cleanup_helps() -
     }
 
 
-def test_a_rule_is_told_from_a_plain_score() -> None:
+def test_rule_is_distinguished_from_a_plain_score() -> None:
     rule = (
         '<rsc_location id="l" rsc="web"><rule id="r" score="-INFINITY">'
         '<expression id="e" attribute="#uname" operation="eq" value="b"/></rule></rsc_location>'
@@ -168,7 +168,7 @@ def test_a_colocation_names_the_other_and_where_that_is() -> None:
     assert "it must run with vip (colocation c: INFINITY), and vip is on a" in why(cib, "web", "b")
 
 
-def test_what_a_resource_rests_on_is_explained_with_it() -> None:
+def test_dependencies_of_a_resource_are_explained_with_it() -> None:
     cib = cluster(
         primitive("vip", meta="target-role=Stopped") + primitive("web"),
         constraints='<rsc_colocation id="c" rsc="web" with-rsc="vip" score="INFINITY"/>',
@@ -192,7 +192,7 @@ def test_an_order_that_waits_is_named() -> None:
     assert helps(cib, "web") == {"pcsx resource enable db": True}
 
 
-def test_standby_and_offline_are_told_node_by_node() -> None:
+def test_standby_and_offline_are_reported_node_by_node() -> None:
     cib = cluster(primitive("web"), lost="b", attributes={"a": "standby=on"})
     text = why(cib, "web")
     assert "it is in standby" in text
@@ -209,7 +209,7 @@ def test_a_ticket_that_is_not_granted_is_named_and_granting_it_helps() -> None:
     assert True in helps(cib, "web").values()
 
 
-def test_health_and_utilization_are_told_with_their_numbers() -> None:
+def test_health_and_utilization_are_reported_with_their_numbers() -> None:
     cib = cluster(
         primitive("web"),
         options="node-health-strategy=migrate-on-red",
@@ -243,7 +243,7 @@ def _with_memory(cib: Cib, **amounts: int) -> Cib:
     return Cib.from_bytes(text)
 
 
-def test_too_little_capacity_is_told_in_numbers_and_the_advised_capacity_is_enough() -> None:
+def test_too_little_capacity_is_reported_in_numbers_and_the_advised_capacity_is_enough() -> None:
     def big(name: str) -> str:
         need = f'<utilization id="{name}-u"><nvpair id="{name}-v" name="memory" value="9"/>'
         return primitive(name).replace("<operations>", f"{need}</utilization><operations>")
@@ -526,7 +526,7 @@ def test_the_same_input_gives_the_same_bytes_under_any_hash_seed() -> None:
     assert len(found) == 1
 
 
-def test_an_instance_is_told_which_one_leaves_no_room_and_where_the_other_clone_is() -> None:
+def test_instance_explanation_names_the_blocking_instance_and_the_other_clone() -> None:
     two = clone("front", primitive("f")) + clone("back", primitive("k"))
     cib = cluster(
         two,
@@ -539,7 +539,7 @@ def test_an_instance_is_told_which_one_leaves_no_room_and_where_the_other_clone_
     assert "it must run with back (colocation both: INFINITY), and back is on a, b" in explanation
 
 
-def test_what_on_fail_stop_keeps_down_is_helped_by_a_cleanup() -> None:
+def test_resource_stopped_by_on_fail_stop_is_fixed_by_a_cleanup() -> None:
     web = primitive("web", ops="monitor=10s").replace("<op ", '<op on-fail="stop" ')
     failure = operation("web", "monitor", 3, rc=1, interval=10_000)
     records = history("web", operation("web", "start", 2), failure)
@@ -548,13 +548,13 @@ def test_what_on_fail_stop_keeps_down_is_helped_by_a_cleanup() -> None:
     assert helps(cib, "web")["pcsx resource cleanup web"] is True
 
 
-def test_stickiness_is_told_of_the_node_where_the_instance_is() -> None:
+def test_stickiness_is_reported_of_the_node_where_the_instance_is() -> None:
     cib = cluster(clone("all", primitive("w")), histories={n: started("w") for n in "ab"})
     explanation = why(cib, "w:0")
     assert explanation.count("resource-stickiness") == 1
 
 
-def test_what_is_no_longer_configured_says_so_on_every_node() -> None:
+def test_removed_resource_is_explained_as_such_on_every_node() -> None:
     cib = cluster(primitive("other"), histories={"a": started("gone")})
     assert "it is no longer configured" in why(cib, "gone", "b")
 

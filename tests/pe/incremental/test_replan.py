@@ -123,7 +123,7 @@ def test_a_new_cluster_option_gets_the_full_run_unless_it_has_its_default(monkey
 
 
 @needs_scheduler_cases
-def test_what_happens_to_golden_clusters_is_decided_in_part_as_in_whole() -> None:
+def test_incremental_and_full_plans_agree_on_the_golden_clusters() -> None:
     files = sorted((SCHEDULER_CASES / "xml").iterdir())
     for seed, file in enumerate(files[::40]):
         if file.stat().st_size < 100_000:

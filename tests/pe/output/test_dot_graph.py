@@ -23,13 +23,13 @@ def two(**more: str) -> Cib:
     )
 
 
-def test_what_is_done_is_bold_and_green_and_so_is_its_order() -> None:
+def test_runnable_action_and_its_order_are_bold_and_green() -> None:
     lines = drawn(two())
     assert '"one_start_0 a" [ style=bold color="green" fontcolor="black"]' in lines
     assert '"one_start_0 a" -> "two_start_0 b" [ style = bold]' in lines
 
 
-def test_what_is_wanted_and_cannot_be_done_is_dashed_and_red() -> None:
+def test_required_unrunnable_action_is_dashed_and_red() -> None:
     lines = drawn(
         cluster(
             primitive("one", meta="target-role=Stopped") + primitive("two"),
@@ -40,14 +40,14 @@ def test_what_is_wanted_and_cannot_be_done_is_dashed_and_red() -> None:
     assert any("two_start_0" in line and "dashed" in line and "red" in line for line in lines)
 
 
-def test_what_needs_not_be_done_is_drawn_on_demand_alone() -> None:
+def test_optional_action_is_drawn_only_on_request() -> None:
     cib = cluster(primitive("one"), histories={"a": started("one"), "b": stopped("one")})
     assert drawn(cib) == [' digraph "g" {', "}"]
     every = drawn(cib, every=True)
     assert '"one_start_0 a" [ style=dashed color="blue" fontcolor="black"]' in every
 
 
-def test_what_is_unmanaged_has_purple_letters() -> None:
+def test_unmanaged_resource_has_purple_letters() -> None:
     cib = cluster(primitive("one", meta="is-managed=false"), histories={"a": started("one")})
     assert not any("one_" in line for line in drawn(cib))
     assert any('fontcolor="purple"' in line for line in drawn(cib, every=True))

@@ -25,7 +25,7 @@ STOPPED = GraphAction(
 
 
 @needs_scheduler_cases
-def test_what_is_written_reads_back_as_the_same_transition() -> None:
+def test_written_graph_reads_back_as_the_same_transition() -> None:
     for name in case_names()[::10]:
         graph = expected_graph(name)
         assert read_graph(graph_xml(graph)).actions == graph.actions, name

@@ -22,7 +22,7 @@ def work_of():
     return working_set(cib, small.NOON)
 
 
-def test_attributes_with_a_use_of_their_own_are_not_told():
+def test_attributes_with_a_use_of_their_own_are_not_reported():
     assert attribute_lines(work_of()) == [
         "",
         "  * Node Attributes:",
@@ -31,7 +31,7 @@ def test_attributes_with_a_use_of_their_own_are_not_told():
     ]
 
 
-def test_failures_are_told_with_their_counts_by_node():
+def test_failures_are_reported_with_their_counts_by_node():
     assert failure_lines(work_of(), datetime.now(UTC)) == [
         "",
         "  * Migration Summary:",

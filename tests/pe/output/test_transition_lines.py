@@ -51,7 +51,7 @@ def test_the_brief_form_keeps_the_reasons_of_its_lines():
     assert texts_of(brief(taken), {}) == texts_of(taken, {})
 
 
-def test_what_happens_to_a_resource_is_one_line():
+def test_actions_of_one_resource_share_one_line():
     active = {"n1": ["vip", "web", "db"], "n2": []}
     assert texts_of(transition("start/new/n1"), active) == ["start new on n1"]
     assert texts_of(transition("stop/vip/n1"), active) == ["stop vip on n1"]

@@ -14,7 +14,7 @@ from tests.pe.constraints.documents import document, prepared
         ("false", " --hosts-entry=10.0.0.254=b-0 --hosts-entry=10.0.1.1=b-1"),
     ],
 )
-def test_each_container_is_told_the_addresses_of_all(add_host: str, wanted: str):
+def test_each_container_gets_the_addresses_of_all(add_host: str, wanted: str):
     bundle = (
         '<bundle id="b"><podman image="i" replicas="2"/>'
         f'<network ip-range-start="10.0.0.254" add-host="{add_host}"/></bundle>'

@@ -23,7 +23,7 @@ def test_a_resource_on_its_own_is_not_whatever_it_says():
     assert not work_of(cluster(primitive("p", meta="promotable=true"))).by_id["p"].promotable
 
 
-def test_what_a_bundle_is_made_of_is_not_and_its_service_is():
+def test_service_of_a_bundle_is_promotable_and_its_other_parts_are_not():
     work = work_of(cluster(BUNDLE))
     assert work.by_id["in:0"].promotable
     assert not work.by_id["b-0"].promotable and not work.by_id["b-podman-0"].promotable

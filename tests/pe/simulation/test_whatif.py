@@ -43,14 +43,14 @@ def test_a_node_without_state_that_goes_down_gets_the_state_of_one_that_is_down(
     )
 
 
-def test_what_is_carried_out_makes_the_document_newer_by_each_result() -> None:
+def test_each_injected_result_raises_the_cib_version() -> None:
     cib = cluster(primitive("A"))
     after = play(cib, ReplayPlan(NOON, NOON, schedule=True, carry_out=True)).after
     assert after is not None
     assert after.version.num_updates == cib.version.num_updates + 1
 
 
-def test_scores_and_capacities_are_told_in_the_order_in_which_they_come_up() -> None:
+def test_scores_and_capacities_are_reported_in_the_order_in_which_they_come_up() -> None:
     plan = ReplayPlan(NOON, NOON, schedule=True, scores=True, utilization=True)
     printed = play(RUNNING, plan).text
     marks = ("Original: a", "allocation score on a", "utilization on a", "Remaining: a")

@@ -63,7 +63,7 @@ def test_after_an_abort_nothing_begins_and_what_is_in_flight_is_waited_for():
     assert execution.step(ActionConfirmed(1), NOW) == [RunEnded("news")]
 
 
-def test_others_are_told_of_what_was_done_even_after_an_abort():
+def test_completed_action_is_notified_even_after_an_abort():
     execution = run(action(1, task="promote"), action(2, 1, task="notify", priority=URGENT))
     execution.step(RunBegins(), NOW)
     execution.step(Abort("news"), NOW)
@@ -71,7 +71,7 @@ def test_others_are_told_of_what_was_done_even_after_an_abort():
     assert execution.step(ActionConfirmed(2), NOW) == [RunEnded("news")]
 
 
-def test_nobody_is_told_of_what_failed():
+def test_failed_action_is_not_notified():
     execution = run(action(1, task="promote"), action(2, 1, task="notify", priority=URGENT))
     execution.step(RunBegins(), NOW)
     assert [type(effect) for effect in execution.step(Fail(1, "broken"), NOW)] == [RunEnded]
@@ -121,7 +121,7 @@ def test_no_more_is_in_flight_than_the_batch_limit_and_below_zero_there_is_none(
     assert begun(execution.step(RunBegins(), NOW)) == at_once
 
 
-def test_what_waits_for_something_that_is_not_planned_never_goes_and_the_run_ends():
+def test_action_waiting_for_an_unplanned_one_never_runs_and_the_transition_ends():
     execution = run(action(1), action(2, 1, 13))
     execution.step(RunBegins(), NOW)
     assert execution.step(ActionConfirmed(1), NOW) == [RunEnded("")]

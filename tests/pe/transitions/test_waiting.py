@@ -124,7 +124,7 @@ def test_a_lost_node_is_fenced_whatever_waits():
     assert "fence b" in done(lost, ("b", "a"), ("b", "b"), ("", "a"), ("", "b"))
 
 
-def test_what_is_no_longer_configured_holds_nothing_up():
+def test_removed_resource_holds_nothing_up():
     assert done(cluster(TWO), ("gone", "a")) == done(cluster(TWO))
 
 

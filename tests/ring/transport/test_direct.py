@@ -58,7 +58,7 @@ def test_another_link_keeps_the_replay_window_and_an_ended_session_opens_nothing
     assert receiver.receive(0, second, 0) is None
 
 
-def test_no_nonce_repeats_if_a_session_is_reported_anew():
+def test_no_nonce_repeats_if_a_session_is_reported_again():
     sender = path_with(TO_2)
     packets = packets_of(sender, bytes(5000))
     sender.use(DirectSessions(()))

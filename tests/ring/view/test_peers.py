@@ -8,7 +8,7 @@ from pcsx.ring.view.peers import Peers
 from tests.ring.network import now_at, ring_of
 
 
-def test_what_a_lost_node_reported_leaves_nobody_out():
+def test_report_of_a_lost_node_excludes_no_other_node():
     peers = Peers(1, Boot(1, 1), ring_of(4), lambda _text: None)
     for node in (2, 3, 4):
         peers.take(PeerState(node, Reach.UP, ReachReason.HEARD, Boot(1, node), 0))

@@ -91,7 +91,7 @@ FAULTS = [
 
 
 @pytest.mark.parametrize(("words", "changes", "message"), FAULTS, ids=[f[2] for f in FAULTS])
-def test_a_node_that_is_not_ready_is_refused_with_the_cure(words: str, changes: dict, message: str):
+def test_a_node_that_is_not_ready_is_refused_with_the_fix(words: str, changes: dict, message: str):
     _, (finding,) = surveyed(words, machine("n1", changes))
     assert finding.severity is Severity.ERROR and message in f"{finding.text} {finding.hint}"
 
@@ -116,7 +116,7 @@ def test_a_fence_handler_that_waits_or_suspends_no_writes_gets_no_warning(dump: 
 
 
 @pytest.mark.parametrize("removed", [HANDLERS, "-t 600"])
-def test_floating_peers_are_not_told_to_wait_longer(removed: str):
+def test_floating_peers_get_no_advice_to_wait_longer(removed: str):
     dump = DUMP.replace(removed, "").replace("<host name=", '<host floating="1" x=')
     _, findings = surveyed(POSTGRESQL, machine("n1", {"drbd-configuration": dump}))
     assert len(findings) == (removed == HANDLERS)

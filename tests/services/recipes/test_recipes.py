@@ -40,7 +40,7 @@ POSTGRESQL = DEBIAN | {
         ('ID="opensuse-leap"', "/etc/apache2/httpd.conf", "zypper install apache2"),
     ],
 )
-def test_paths_and_cures_are_those_of_the_distribution(release: str, config: str, fix: str):
+def test_paths_and_fixes_are_those_of_the_distribution(release: str, config: str, fix: str):
     nodes = [machine(name, {"/etc/os-release": release, "curl": ""}) for name in ("n1", "n2")]
     text, (finding,) = surveyed("web ip=192.0.2.80", *nodes)
     assert f"configfile={config} " in text

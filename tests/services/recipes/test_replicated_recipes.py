@@ -99,7 +99,7 @@ def test_ready_nodes_pass(recipe: str, n1: dict, given: dict):
         ("redis", {DUMP: "x" * 200}, "may be overwritten when this node syncs with the initial"),
     ],
 )
-def test_a_fault_is_named_with_its_cure_and_without_the_password(recipe, n1, expected):
+def test_a_fault_is_named_with_its_fix_and_without_the_password(recipe, n1, expected):
     text = found(recipe, n1)
     assert expected in text and "s3cret" not in text
 
@@ -148,7 +148,7 @@ def test_stock_agent_gets_no_added_node_with_data():
     assert "would overwrite" in redis_needs({DUMP: "x" * 200}, is_update="true", agent="heartbeat")
 
 
-def test_running_redis_without_config_command_is_told_to_restart():
+def test_running_redis_without_config_command_gets_advice_to_restart():
     files = {CONFIG: f'{SETTINGS}masterauth ""\nrename-command CONFIG ""'}
     assert "restart the server" in redis_needs(files, adopted="n1")
 

@@ -52,14 +52,14 @@ def test_an_agent_that_is_the_same_is_run_once(agent: Path) -> None:
     assert (_create(agent, "size"), _create(agent, "size"), _runs(agent)) == (0, 0, 1)
 
 
-def test_an_agent_that_was_changed_is_asked_anew(agent: Path) -> None:
+def test_an_agent_that_was_changed_is_asked_again(agent: Path) -> None:
     assert _create(agent, "size") == 0
     _write_agent(agent, "colour")
     os.utime(agent, ns=(1, 1))
     assert (_create(agent, "size"), _create(agent, "colour"), _runs(agent)) == (1, 0, 2)
 
 
-def test_what_cannot_be_read_back_is_asked_anew(agent: Path, tmp_path: Path) -> None:
+def test_unreadable_cache_entry_is_fetched_again(agent: Path, tmp_path: Path) -> None:
     assert _create(agent, "size") == 0
     (kept,) = (tmp_path / "state" / "agents").iterdir()
     kept.write_bytes(kept.read_bytes()[:-40])

@@ -52,7 +52,7 @@ def test_made_twice_is_made_once(shell: Shell, line: str) -> None:
         ("tag create t a", "b"),
     ],
 )
-def test_what_is_there_otherwise_is_a_conflict_that_update_solves(
+def test_existing_object_that_differs_is_a_conflict_that_update_solves(
     shell: Shell, line: str, other: str
 ) -> None:
     shell.must(*BASE, line)
@@ -78,7 +78,7 @@ def test_what_is_there_otherwise_is_a_conflict_that_update_solves(
         "property unset batch-limit",
     ],
 )
-def test_what_is_gone_counts_as_deleted(shell: Shell, line: str) -> None:
+def test_missing_object_counts_as_deleted(shell: Shell, line: str) -> None:
     shell.must(*BASE)
     assert shell(line).status == 1
     ran = shell(f"{line} --idempotent --json")
@@ -113,7 +113,7 @@ DEFINED = (
 
 
 @pytest.mark.parametrize("line", DEFINED)
-def test_what_is_defined_twice_is_defined_once(shell: Shell, line: str) -> None:
+def test_repeated_definition_is_applied_once(shell: Shell, line: str) -> None:
     shell.must(*BASE, "stonith create f fence_test ip=192.0.2.1", f"--idempotent {line}")
     once = shell.cib
     again = shell(f"--idempotent --json {line}")
@@ -121,7 +121,7 @@ def test_what_is_defined_twice_is_defined_once(shell: Shell, line: str) -> None:
     assert shell.cib == once
 
 
-def test_what_is_defined_otherwise_is_a_conflict_that_update_solves(shell: Shell) -> None:
+def test_differing_definition_is_a_conflict_that_update_solves(shell: Shell) -> None:
     shell.must(*BASE, "configure group g a", "stonith create f fence_test ip=192.0.2.1")
     shell.must("configure fencing_topology n1: f", "configure show")
     before = shell.cib
@@ -149,7 +149,7 @@ def test_lines_of_a_batch_are_each_counted_as_done(
     assert shell.ids("tag") == ["t"]
 
 
-def test_what_is_gone_counts_as_deleted_in_crms_words_too(shell: Shell) -> None:
+def test_missing_object_counts_as_deleted_in_crm_syntax_too(shell: Shell) -> None:
     shell.must(*BASE, "configure tag t a")
     ran = shell("--idempotent --json configure delete t nosuch")
     assert (ran.status, ran.json["changed"]) == (0, True), ran

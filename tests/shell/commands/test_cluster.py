@@ -30,7 +30,7 @@ def test_setup_writes_a_file_that_reads_back(shell: Shell, tmp_path: Path) -> No
     assert ("two_node", "1") in root.inside[2].keys
 
 
-def test_a_file_that_is_there_is_replaced_only_when_told_so(shell: Shell, tmp_path: Path) -> None:
+def test_existing_file_is_replaced_only_on_request(shell: Shell, tmp_path: Path) -> None:
     path = tmp_path / "corosync.conf"
     path.write_text("mine\n")
     assert _setup(shell, path) == 1
@@ -138,7 +138,7 @@ def test_a_document_without_the_section_pushes_nothing(shell: Shell, tmp_path: P
         ),
     ],
 )
-def test_what_a_cluster_would_refuse_is_pushed_into_no_file(
+def test_cib_that_a_cluster_would_refuse_is_not_pushed_into_a_file(
     shell: Shell, tmp_path: Path, fault: bytes, message: str
 ) -> None:
     work = tmp_path / "work.xml"

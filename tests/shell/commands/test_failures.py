@@ -195,7 +195,7 @@ FAILED = {
 }
 
 
-def test_what_is_on_record_and_no_more_kept_is_told_beside_what_is_known():
+def test_what_is_on_record_and_no_more_kept_is_reported_beside_what_is_known():
     known = {**FAILED, "resource": "db", "task": "start", "node": "n1"}
     (found,) = trace.missing_records([FAILED, known], [STORY])
     assert set(found) == set(STORY)
@@ -204,7 +204,7 @@ def test_what_is_on_record_and_no_more_kept_is_told_beside_what_is_known():
     assert "daemon has restarted" in text
 
 
-def test_a_story_tells_of_the_timeout_and_rules_no_screen():
+def test_failure_details_mention_the_timeout_and_cannot_control_the_terminal():
     lines = trace.record_lines(STORY)
     assert lines[0].endswith("n1: db start: did not finish within 20 s")
     assert lines[1:] == [

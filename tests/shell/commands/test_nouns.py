@@ -34,7 +34,7 @@ def test_standby_is_an_attribute_that_unstandby_removes(shell: Shell) -> None:
     assert shell.ids("nvpair") == []
 
 
-def test_all_nodes_that_do_not_exist_are_told_at_once(shell: Shell) -> None:
+def test_all_nodes_that_do_not_exist_are_reported_at_once(shell: Shell) -> None:
     ran = shell("node standby n8 n1 n9")
     assert ("n8" in ran.err, "n9" in ran.err) == (True, True)
     assert shell.ids("nvpair") == []
@@ -106,7 +106,7 @@ def test_a_permission_on_nothing_is_refused(shell: Shell) -> None:
     assert "id 'nothing' does not exist" in shell("acl role create r write id nothing").err
 
 
-def test_a_recipient_is_told_only_once(shell: Shell) -> None:
+def test_a_recipient_is_reported_only_once(shell: Shell) -> None:
     shell.must("alert create path=/a id=al", "alert recipient add al value=v")
     assert "already exists" in shell("alert recipient add al value=v").err
 

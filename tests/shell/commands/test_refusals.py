@@ -47,13 +47,13 @@ def test_brackets_make_a_rule_of_their_own_in_defaults(shell: Shell, text: str) 
     assert [len(rule) for rule in shell.cib.tree.iter("rule")] == [2, 2]
 
 
-def test_what_is_in_a_cloned_group_is_not_cloned_again(shell: Shell) -> None:
+def test_member_of_a_cloned_group_is_not_cloned_again(shell: Shell) -> None:
     shell.must(*MADE, "resource group add g a b", "resource clone g")
     assert "a is already a clone" in shell("resource clone a").err
     assert "group that has already been cloned" in shell("resource clone g").err
 
 
-def test_what_runs_everywhere_has_no_place_to_move_from(shell: Shell) -> None:
+def test_resource_that_runs_everywhere_cannot_be_moved(shell: Shell) -> None:
     shell.must(*MADE, "resource group add g a b", "resource clone g")
     shell.must("resource create p ocf:test:Stateful promotable")
     for id in ("a", "g", "g-clone"):
@@ -73,7 +73,7 @@ def test_text_shows_primitives_then_groups_then_clones(shell: Shell) -> None:
     assert shown.index("Resource: c") < shown.index("Group: g") < shown.index("Clone: a-clone")
 
 
-def test_levels_are_told_as_json_and_as_the_commands_that_make_them(shell: Shell) -> None:
+def test_levels_are_reported_as_json_and_as_the_commands_that_make_them(shell: Shell) -> None:
     device = "stonith create f fence_test ip=1 pcmk_host_list=n1"
     again = [
         "stonith level add 1 n1 f",
@@ -101,7 +101,7 @@ def test_levels_are_told_as_json_and_as_the_commands_that_make_them(shell: Shell
     assert shell.ids("fencing-level") == before
 
 
-def test_attributes_of_nodes_are_told_as_json_and_as_commands(shell: Shell) -> None:
+def test_attributes_of_nodes_are_reported_as_json_and_as_commands(shell: Shell) -> None:
     shell.must("node attribute n1 rack=1 zone=x")
     answer = shell("node attribute --output-format json").json["nodes"]
     assert [node["uname"] for node in answer] == ["n1", "n2"]

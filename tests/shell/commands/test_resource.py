@@ -40,7 +40,7 @@ def test_a_missing_required_parameter_is_named_and_can_be_forced(shell: Shell) -
     assert shell("resource create web ocf:test:Service --force").status == 0
 
 
-def test_every_fault_is_told_at_once(shell: Shell) -> None:
+def test_every_fault_is_reported_at_once(shell: Shell) -> None:
     ran = shell("resource create web ocf:test:Service colour=red op monitor role=Boss")
     assert "'colour'" in ran.err
     assert "'path'" in ran.err
@@ -55,7 +55,7 @@ def test_a_value_that_must_be_unique_is_refused_a_second_time(shell: Shell) -> N
     assert "'web'" in ran.err
 
 
-def test_what_exists_already_is_refused_and_nothing_changes(shell: Shell) -> None:
+def test_existing_resource_is_refused_and_nothing_changes(shell: Shell) -> None:
     shell.must(SERVICE)
     before = shell.path.read_bytes()
     ran = shell(SERVICE)

@@ -56,7 +56,7 @@ def test_when_a_rule_turns(shell: Shell, rule: str, at: str, turn: str | None) -
     assert (turns or "")[:19] == (turn or "")
 
 
-def test_what_a_user_can_do_is_told_place_by_place(shell: Shell) -> None:
+def test_access_of_a_user_is_listed_by_location(shell: Shell) -> None:
     shell.must("acl role create see read xpath /cib", "acl user create ann see", "acl enable")
     shown = shell("acl can ann //constraints --json")
     assert shown.json["data"]["places"] == [

@@ -39,7 +39,7 @@ def test_the_words_of_pcs_and_crm_do_the_same(bound: Shell) -> None:
     assert bound("ticket show --json").json["data"][0]["attributes"] == {}
 
 
-def test_what_nobody_named_is_refused_and_told(shell: Shell) -> None:
+def test_unknown_ticket_is_refused_with_a_message(shell: Shell) -> None:
     assert shell("ticket show").out == "There are no tickets.\n"
     assert shell("ticket show other").status == 1
     assert "No constraint refers to" in shell("ticket grant other --force").err

@@ -18,7 +18,7 @@ from tests.shell.support import Shell
         ),
     ],
 )
-def test_the_limit_is_told_and_the_resource_is_created(shell: Shell, command: str, words: str):
+def test_the_limit_is_reported_and_the_resource_is_created(shell: Shell, command: str, words: str):
     ran = shell(command)
     assert (ran.status, words in ran.err) == (0, True)
     assert command.split()[2] in shell.ids("primitive")

@@ -141,7 +141,7 @@ def elsewhere(level: click.Group, path: tuple[str, ...]) -> Iterator[tuple[str, 
             yield (*path, name)
 
 
-def test_what_is_done_by_other_means_names_them_and_ends_with_1(shell: Shell) -> None:
+def test_replaced_command_names_its_replacement_and_exits_with_1(shell: Shell) -> None:
     words = list(elsewhere(cli.root, ()))
     assert len(words) > 20
     for path in words:

@@ -34,7 +34,7 @@ def test_a_plan_changes_nothing_and_tells_by_its_status(shell: Shell, file: Path
     assert shell(f"apply {file} --plan").status == 0
 
 
-def test_what_the_file_does_not_name_stays(shell: Shell, file: Path) -> None:
+def test_objects_that_the_file_does_not_name_stay(shell: Shell, file: Path) -> None:
     shell.must("resource create own ocf:test:Service path=/own", f"apply {file}")
     text = FILE.replace("group g a b", "group g a").replace("primitive b", "primitive d")
     file.write_text(text.replace("path=/b", "path=/d"))
@@ -52,9 +52,7 @@ def test_only_what_an_earlier_apply_made_is_pruned(shell: Shell, file: Path) -> 
 
 
 @pytest.mark.parametrize("form", ["crm", "xml", "json"])
-def test_what_is_saved_loads_into_the_same_configuration(
-    shell: Shell, file: Path, form: str
-) -> None:
+def test_saved_file_loads_into_the_same_configuration(shell: Shell, file: Path, form: str) -> None:
     shell.must(f"apply {file}")
     expected_cib = shell.cib
     saved = file.with_name(f"saved.{form}")
@@ -73,7 +71,9 @@ def test_languages_convert_into_each_other(shell: Shell, file: Path) -> None:
     assert "order o c:start g:start" in back or "order o c g" in back
 
 
-def test_commands_are_written_and_what_they_cannot_say_is_told(shell: Shell, file: Path) -> None:
+def test_commands_are_written_and_what_they_cannot_say_is_reported(
+    shell: Shell, file: Path
+) -> None:
     shell.must(f"apply {file}", "alert create path=/x")
     ran = shell("config save - --format cmd")
     assert "pcs property set batch-limit=7" in ran.out
@@ -105,7 +105,7 @@ def test_a_checkpoint_is_shown_and_restored(shell: Shell, file: Path) -> None:
     assert shell("diff 2 --exit-code").status == 0
 
 
-def test_a_taken_over_cluster_is_told_part_by_part(shell: Shell, tmp_path: Path) -> None:
+def test_a_taken_over_cluster_is_reported_part_by_part(shell: Shell, tmp_path: Path) -> None:
     old = tmp_path / "old.xml"
     old.write_text(
         '<cib validate-with="pacemaker-1.2"><configuration><resources><master id="m"><primitive '
@@ -136,7 +136,7 @@ def test_a_faulty_document_is_taken_over_by_force_only(shell: Shell, tmp_path: P
     assert shell(f"cluster import {old} --force").status == 0
 
 
-def test_what_was_saved_differs_in_nothing(shell: Shell, tmp_path: Path) -> None:
+def test_saved_file_shows_no_difference(shell: Shell, tmp_path: Path) -> None:
     shell.must("resource create own ocf:test:Service path=/own")
     for form in ("crm", "xml"):
         saved = tmp_path / f"all.{form}"

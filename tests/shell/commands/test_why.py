@@ -69,9 +69,7 @@ def test_why_as_json_has_explanations_and_advice(shell: Shell) -> None:
         ("simulate --graph out.png", "the extension must be one of"),
     ],
 )
-def test_what_cannot_be_answered_is_refused_in_one_line(
-    shell: Shell, words: str, text: str
-) -> None:
+def test_unanswerable_question_is_refused_in_one_line(shell: Shell, words: str, text: str) -> None:
     ran = shell(words)
     assert ran.status != 0
     assert text in ran.err

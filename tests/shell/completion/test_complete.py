@@ -60,7 +60,7 @@ def test_parameters_come_from_the_agent_the_required_first(adviser: LineAdviser)
     assert found["level="] == "integer [3]  "
 
 
-def test_what_is_still_needed_is_told_until_it_is_given(adviser: LineAdviser) -> None:
+def test_required_parameters_are_shown_until_they_are_given(adviser: LineAdviser) -> None:
     line = "primitive p ocf:test:Service "
     assert adviser.advise(CONFIGURE, line, may_query=True).missing == ("path",)
     assert adviser.advise(CONFIGURE, line + "path=/x ", may_query=True).missing == ()
@@ -131,7 +131,7 @@ def test_the_word_being_typed_is_not_wrong_yet(adviser: LineAdviser) -> None:
     assert errors(adviser, CONFIGURE, "location x nosu") == {}
 
 
-def test_what_another_line_of_a_pasted_file_defines_is_known(adviser: LineAdviser) -> None:
+def test_id_defined_on_another_pasted_line_is_known(adviser: LineAdviser) -> None:
     text = "group h new\nprimitive new ocf:test:Stateful\nlocation x h 1: n1\n"
     assert errors(adviser, (), text) == {}
 

@@ -102,7 +102,7 @@ def test_an_agent_takes_the_same_where_a_file_is_worked_on(
         "resource update x p",
     ],
 )
-def test_what_it_does_not_know_is_left_to_the_whole_shell(
+def test_unknown_case_is_left_to_the_full_shell(
     daemon: list[str], line: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert params.main(line.split()) is None

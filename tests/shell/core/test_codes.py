@@ -63,7 +63,7 @@ def test_each_code_is_explained_once() -> None:
     assert sorted(code for code in {*codes} if codes.count(code) > 1) == []
 
 
-def test_nothing_is_explained_that_is_never_told() -> None:
+def test_no_explanation_exists_for_an_unused_code() -> None:
     made = {f"{what}-garbled" for what in ("committed", "proposal", "change", "snapshot")} | {
         f"no-such-{kind}"
         for kind in (

@@ -54,7 +54,7 @@ CLOSED = (
 
 
 @pytest.mark.parametrize("text", CLOSED)
-def test_what_is_read_is_printed_and_reads_the_same(text: str) -> None:
+def test_parsed_text_prints_and_reads_back_equal(text: str) -> None:
     workspace = written(text)
     assert again(workspace).root.same(workspace.root)
     assert show(again(workspace).root) == show(workspace.root)
@@ -99,14 +99,14 @@ def test_nothing_that_the_language_says_is_printed_as_xml(text: str) -> None:
         ('primitive a Dummy params x="1', "unterminated quote"),
     ),
 )
-def test_a_fault_is_told_with_its_line_and_word(text: str, fault: str) -> None:
+def test_a_fault_is_reported_with_its_line_and_word(text: str, fault: str) -> None:
     with pytest.raises(Refused) as caught:
         read("primitive ok Dummy\n" + text)
     assert "line 2" in str(caught.value)
     assert fault in str(caught.value)
 
 
-def test_all_faults_of_a_text_are_told_at_once() -> None:
+def test_all_faults_of_a_text_are_reported_at_once() -> None:
     with pytest.raises(Refused) as caught:
         read("primitive\nprimitive a Dummy\ngroup\norder o")
     assert [f.subject for f in caught.value.findings] == ["line 1", "line 3", "line 4"]
@@ -116,7 +116,7 @@ def test_an_unnamed_provider_is_heartbeat_and_is_not_printed() -> None:
     assert as_printed("primitive a ocf:heartbeat:Dummy") == "primitive a Dummy"
 
 
-def test_a_part_of_a_bundle_may_be_told_in_pieces() -> None:
+def test_part_of_a_bundle_may_be_given_in_pieces() -> None:
     text = "bundle b docker image=i network control-port=1 docker replicas=2 network host-netmask=9"
     assert as_printed(text) == (
         "bundle b docker image=i replicas=2 network control-port=1 host-netmask=9"
@@ -129,7 +129,7 @@ def test_unknown_options_of_an_operation_become_its_parameters() -> None:
     )
 
 
-def test_what_the_schema_has_no_place_for_on_an_operation_becomes_its_parameter() -> None:
+def test_operation_attribute_unknown_to_the_schema_becomes_a_parameter() -> None:
     workspace = written("primitive a Dummy op start requires=quorum description=x")
     (op,) = (e for e in workspace.root.walk() if e.tag == "op")
     assert (op.get("description"), op.get("requires")) == ("x", "")

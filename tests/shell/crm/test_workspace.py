@@ -65,11 +65,11 @@ def test_without_leave_to_replace_a_namesake_is_refused() -> None:
         ("monitor nosuch 10s", "primitive 'nosuch' does not exist"),
     ),
 )
-def test_what_does_not_fit_together_is_refused_whole(text: str, fault: str) -> None:
+def test_inconsistent_definitions_are_refused_as_a_whole(text: str, fault: str) -> None:
     assert fault in refused(text, base=ABC)
 
 
-def test_a_group_defined_anew_lets_former_members_stand_alone() -> None:
+def test_a_group_defined_again_lets_former_members_stand_alone() -> None:
     workspace = written("group g b", written(ABC + "group g a b"))
     assert [m.id for m in one(workspace, "g").children] == ["b"]
     assert one(workspace, "a") in workspace.section("resources").children
@@ -179,7 +179,7 @@ def test_levels_without_a_target_are_for_every_node() -> None:
     assert [level.get("target") for level in topology.children] == ["n1", "n2"]
 
 
-def test_erasing_keeps_the_nodes_unless_told() -> None:
+def test_erase_keeps_the_nodes_by_default() -> None:
     workspace = written(ABC)
     workspace.erase()
     assert workspace.names() == ["n1", "n2"]

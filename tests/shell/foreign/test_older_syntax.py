@@ -95,7 +95,7 @@ def test_pcs_makes_a_file_that_is_not_there(tmp_path: Path, monkeypatch: pytest.
     assert (tmp_path / "new.xml").exists()
 
 
-def test_a_report_has_a_name_by_itself(two: Shell, tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
+def test_report_gets_a_default_name(two: Shell, tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
     monkeypatch.chdir(tmp_path)
     two.must("report")
     assert len(list(tmp_path.glob("pcsx-*.tar.gz"))) == 1

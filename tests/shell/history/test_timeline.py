@@ -43,7 +43,7 @@ def test_since_refuses_other_words():
         parse_since("soon", NOON)
 
 
-def test_action_that_is_decided_again_before_it_ended_is_told_once():
+def test_action_that_is_decided_again_before_it_ended_is_reported_once():
     def decision(*actions: str) -> list[TimelineEntry]:
         return [TimelineEntry(NOON, "decision", action) for action in actions]
 
@@ -53,7 +53,7 @@ def test_action_that_is_decided_again_before_it_ended_is_told_once():
     assert [entry.text for entry in deduplicate_actions(again)] == ["start a", "stop a", "start a"]
 
 
-def test_changes_of_a_file_are_told_by_resource(shell: Shell):
+def test_changes_of_a_file_are_reported_by_resource(shell: Shell):
     shell.must("resource create a ocf:test:Newer", "resource create b ocf:test:Newer")
     printed = shell("history a").out
     assert "create a" in printed and "create b" not in printed

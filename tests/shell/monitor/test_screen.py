@@ -124,7 +124,7 @@ def test_a_screen_has_the_size_of_the_terminal(
     assert all(len(line) <= width for _, line in lines)
 
 
-def test_what_changed_between_two_looks_is_told_once() -> None:
+def test_change_between_two_refreshes_is_reported_once() -> None:
     new = copy.deepcopy(VALUE)
     new["nodes"][1]["state"] = "offline"
     new["resources"][0]["children"][0] = resource("vip", "n2")

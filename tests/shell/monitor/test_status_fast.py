@@ -127,7 +127,7 @@ def test_a_daemon_that_has_no_time_is_left_to_the_command(
 @pytest.mark.parametrize(
     "words", ["status --check", "status nodes", "-f x status", "status --force", "status --wait=1"]
 )
-def test_what_it_does_not_know_is_left_to_the_command(daemon: Daemon, words: str) -> None:
+def test_unknown_case_is_left_to_the_full_command(daemon: Daemon, words: str) -> None:
     assert status_fast.main(words.split()) is None
     assert daemon.asked == []
 

@@ -87,7 +87,7 @@ def test_a_dashboard_finds(line: str):
     assert line in TEXT.splitlines()
 
 
-def test_secrets_are_not_told():
+def test_secrets_are_not_exported():
     assert "geheim" not in TEXT
 
 

@@ -107,7 +107,7 @@ def test_json_goes_to_standard_output_and_nothing_else_does(running: Shell) -> N
     assert ran.err == ""
 
 
-def test_without_a_fence_device_both_ways_out_are_told_with_the_risk(shell: Shell) -> None:
+def test_without_a_fence_device_both_ways_out_are_reported_with_the_risk(shell: Shell) -> None:
     shell.must("resource create a ocf:test:Service path=/srv")
     shown = shell("status").out
     assert "Fencing is required, but no fence device exists: no resource will be started." in shown
@@ -131,13 +131,13 @@ def _fail(shell: Shell) -> None:
     shell.path.write_bytes(text[: text.index(b"<status")] + FAILED)
 
 
-def test_a_failure_that_the_history_has_twice_is_told_once(running: Shell) -> None:
+def test_a_failure_that_the_history_has_twice_is_reported_once(running: Shell) -> None:
     _fail(running)
     (failure,) = running("status --json").json["data"]["failures"]
     assert failure["task"] == "start"
 
 
-def test_what_was_left_as_it_failed_does_not_count_as_running(running: Shell) -> None:
+def test_resource_left_in_a_failed_state_does_not_count_as_running(running: Shell) -> None:
     running.must("resource update a op start on-fail=block")
     wanted = WantedState()
     wanted.names.add("a")

@@ -83,7 +83,7 @@ def test_all_is_well_on_twelve_lines():
     assert "service-0, service-5" in lines[2]
 
 
-def test_a_restarted_service_is_told_in_plain_words():
+def test_a_restarted_service_is_reported_in_plain_words():
     lines = shown(cluster(failed={"service-3": "no such device"}))
     assert "service-3 was found stopped on n4 at " in lines[2]
     assert lines[2].endswith("(no such device) and was restarted there.")
@@ -99,7 +99,7 @@ def test_a_failed_service_is_not_called_running():
     assert any("service-3 (failed)" in line for line in lines)
 
 
-def test_what_followed_a_failure_is_said_of_the_resource():
+def test_recovery_after_a_failure_is_shown_with_the_resource():
     failure = {"node": "n1", "at": "", "reason": "full", "exit_code": 1, "resource": "db"}
     failure["interval_ms"] = 10_000
     db = {"id": "db", "nodes": ["n1"], "failed": False, "pending": ""}
@@ -114,7 +114,7 @@ def test_what_followed_a_failure_is_said_of_the_resource():
         assert problem["text"] == f"db: its {followed}"
 
 
-def test_what_a_lost_node_ran_is_down():
+def test_resources_of_a_lost_node_are_down():
     lines = shown(cluster(offline="n5"))
     assert lines[0].startswith("demo: 4 of 5 nodes online, 8 resources are down")
     assert any("n5" in line and "offline" in line for line in lines)

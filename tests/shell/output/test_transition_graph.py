@@ -42,7 +42,7 @@ def moved() -> Transition:
     )
 
 
-def test_what_waits_stands_to_the_right_of_what_it_waits_for() -> None:
+def test_action_is_drawn_to_the_right_of_those_that_it_waits_for() -> None:
     node_state = svg(moved())
     places = {
         text: float(x)

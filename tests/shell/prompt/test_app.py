@@ -186,7 +186,7 @@ def test_ctrl_c_drops_the_line_and_a_new_size_is_used(terminal: Terminal) -> Non
     assert "Traceback" not in terminal.all
 
 
-def test_mistakes_are_told_and_do_not_end_the_shell(terminal: Terminal) -> None:
+def test_mistakes_are_reported_and_do_not_end_the_shell(terminal: Terminal) -> None:
     terminal.enter("resorce")
     terminal.see("Did you mean: resource")
     terminal.see("cib.xml> ", times=2)
@@ -226,7 +226,7 @@ def test_leaving_shows_the_plan_and_can_keep_a_copy(terminal: Terminal, tmp_path
     assert b'id="b"' in copy.read_bytes()
 
 
-def test_what_cannot_be_committed_is_told_and_asked_again(
+def test_failed_commit_is_reported_and_the_question_is_repeated(
     terminal: Terminal, tmp_path: Path
 ) -> None:
     terminal.enter("configure")

@@ -57,7 +57,7 @@ def test_undo_takes_back_a_line_of_the_working_copy(shell: Shell, script: Script
     assert shell.ids("primitive") == ["old", "a"]
 
 
-def test_what_is_left_uncommitted_by_a_script_is_committed_at_its_end(
+def test_uncommitted_changes_of_a_script_are_committed_at_its_end(
     shell: Shell, script: Script
 ) -> None:
     assert script("configure\nprimitive a ocf:test:Stateful\n").status == 0
@@ -80,7 +80,7 @@ def test_configure_said_from_elsewhere_is_a_transaction_of_its_own(
     assert (ran.status, shell.ids("primitive")) == (1, ["a"])
 
 
-def test_unique_prefixes_do_and_others_are_told(script: Script) -> None:
+def test_unique_prefixes_work_and_ambiguous_ones_are_reported(script: Script) -> None:
     assert script("conf\nsh\n").status == 1  # config, configure, confirm
     assert "could be" in script("conf\n").err
     assert script("configu\nsho\n").status == 0

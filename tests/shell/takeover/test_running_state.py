@@ -179,7 +179,7 @@ CHECKED = """<primitive id="web" class="systemd" type="web"><meta_attributes id=
     ],
     ids=lambda value: "-".join(value) if isinstance(value, list) else "",
 )
-def test_what_pacemaker_cannot_run_is_refused(current: Cib, subjects: list[str]):
+def test_configuration_that_pacemaker_cannot_run_is_refused(current: Cib, subjects: list[str]):
     findings = [f for f in export.check_portable(current, NODES) if f.subject not in ("a", "b")]
     assert [finding.subject for finding in findings] == subjects
     assert all(finding.hint and not finding.force for finding in findings)

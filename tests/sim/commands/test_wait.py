@@ -130,7 +130,7 @@ def test_a_failed_resource_can_be_left_alone(desk):
     desk.must("maintenance on --resource web --wait=60", "resource unmanage web --wait=60")
 
 
-def test_what_operators_hold_back_is_not_a_failure(desk):
+def test_resource_that_an_operator_holds_back_is_not_a_failure(desk):
     desk.must("constraint order db then web")
     ran = desk("resource disable db --wait=60")
     assert ran.status == 0 and "Warning: Resource 'web' has also stopped" in ran.err

@@ -35,7 +35,7 @@ def test_who_asks_for_what_is_under_way_is_answered_with_it_and_it_is_done_once(
     assert [name for _, name, _ in cluster.judge.fencings] == ["n3"]
 
 
-def test_who_asks_for_something_else_meanwhile_is_refused_and_not_told_of_a_success():
+def test_concurrent_request_for_another_action_is_refused_and_gets_no_success():
     cluster = slow()
     first = cluster.ask(1, Fence("n3"))
     cluster.until(lambda: is_at_work(cluster), 5000)

@@ -12,7 +12,7 @@ def test_a_lie_about_a_fencing_costs_the_one_active_copy_and_nothing_else():
     cluster.until(cluster.at_rest, 30_000)
     holder = next(m for m in cluster.machines.values() if "db" in m.services)
     cluster.switch.lies.add(holder.id)
-    # The promise rests on the switch; all other laws are judged at each step, as ever.
+    # That guarantee depends on the device. All other invariants are still checked.
     cluster.judge.exclusive = set()
     cluster.kill(holder.id)  # the daemon, not what it runs
     cluster.until(lambda: len(cluster.active("db")) == 2, 20_000)

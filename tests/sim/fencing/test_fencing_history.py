@@ -27,7 +27,7 @@ def targets(cluster: Cluster, at: int, node: str = "") -> list[str]:
     return [case["target"] for case in call.ok["history"]]
 
 
-def test_what_was_fenced_is_forgotten_by_node_or_as_a_whole_on_all_nodes():
+def test_fencing_history_is_cleared_by_node_or_entirely_on_all_nodes():
     cluster = Cluster(1, 3, resources=RESOURCES)
     cluster.boot()
     cluster.until(cluster.at_rest, 40_000)
@@ -73,7 +73,7 @@ def test_a_removed_node_keeps_its_name_in_the_history(monkeypatch: pytest.Monkey
     assert targets(cluster, 1) == ["n3"], "also after a restart"
 
 
-def test_who_was_told_to_fence_in_this_view_does_so_though_its_status_is_older():
+def test_node_ordered_to_fence_in_this_view_does_so_despite_an_older_status():
     cluster = Cluster(1, 3, resources=RESOURCES)
     cluster.boot()
     cluster.until(cluster.at_rest, 40_000)
@@ -92,7 +92,7 @@ def test_who_was_told_to_fence_in_this_view_does_so_though_its_status_is_older()
     assert 999 not in dc.cluster_state.node_table.nodes[2].fencing
 
 
-def test_a_success_whose_word_was_lost_is_told_again_to_who_orders_the_case_again(
+def test_lost_success_is_reported_again_when_the_case_is_ordered_again(
     monkeypatch: pytest.MonkeyPatch,
 ):
     cluster = Cluster(1, 3, resources=RESOURCES)
@@ -131,7 +131,7 @@ def test_a_case_that_is_closed_twice_ends_once():
         assert node.member.ledger.fencings[case.case].verdict == "done"
 
 
-def test_what_a_tool_does_needs_the_right_to_do_it():
+def test_tool_needs_the_permission_for_its_action():
     def limit(tree: etree._Element) -> None:
         options = tree.find("configuration/crm_config/cluster_property_set")
         etree.SubElement(options, "nvpair", id="acl", name="enable-acl", value="true")

@@ -71,7 +71,7 @@ def test_a_daemon_that_comes_back_in_its_cluster_keeps_its_machine():
     [({}, f"{WATCHDOG_MS}"), ({"stonith_watchdog_timeout": "4s"}, f"{WATCHDOG_MS}")],
     ids=["not-asked-for", "shorter-than-the-watchdog"],
 )
-def test_what_fencing_does_not_rely_on_ends_no_node_and_frees_nothing(
+def test_watchdog_that_fencing_does_not_rely_on_resets_no_node_and_frees_nothing(
     properties: dict[str, str], message: str
 ):
     cluster = watched(**properties)

@@ -26,7 +26,7 @@ A_THEN_B = [Change("k", 0, 1, None, "a"), Change("k", 2, 3, "a", "b")]
         [Change("x", 0, 1, None, "a"), Read("y", 2, 3, None)],
     ],
 )
-def test_what_some_order_explains_is_accepted(history: list[Operation]):
+def test_linearizable_history_is_accepted(history: list[Operation]):
     assert first_impossible(history) == ""
 
 
@@ -40,7 +40,7 @@ def test_what_some_order_explains_is_accepted(history: list[Operation]):
         [Change("k", 0, 1, None, "a"), Read("k", 2, 3, "never written")],
     ],
 )
-def test_what_no_order_explains_is_refused(history: list[Operation]):
+def test_history_that_is_not_linearizable_is_refused(history: list[Operation]):
     assert first_impossible(history) == "k"
 
 

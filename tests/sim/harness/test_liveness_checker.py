@@ -18,7 +18,7 @@ def standing() -> Cluster:
     return cluster
 
 
-def test_a_cluster_that_stays_whole_breaks_no_law():
+def test_healthy_cluster_breaks_no_invariant():
     cluster = standing()
     liveness = Liveness(cluster)
     for _ in range(10):
@@ -66,7 +66,7 @@ def test_a_node_that_lost_its_log_and_does_not_say_so_is_found(monkeypatch: pyte
 
 
 @pytest.mark.parametrize(("hung", "least_ms"), [(False, 30_000), (True, 90_000)])
-def test_what_is_never_placed_is_found(hung: bool, least_ms: int):
+def test_resource_that_is_never_placed_is_detected(hung: bool, least_ms: int):
     cluster = standing()
     liveness = Liveness(cluster, fencing_hung=hung)
     began_ms = cluster.now_ms

@@ -179,7 +179,7 @@ def test_a_disk_that_hangs_and_is_not_needed_is_only_reported():
 @pytest.mark.parametrize(
     ("count", "fix"), [(1, "from a backup"), (2, "force-new --accept-loss n1")]
 )
-def test_a_lost_log_that_leaves_no_leader_is_shown_with_the_cure(count: int, fix: str):
+def test_a_lost_log_that_leaves_no_leader_is_shown_with_the_fix(count: int, fix: str):
     cluster = started(count)
     for id in cluster.machines:
         cluster.power_off(id)

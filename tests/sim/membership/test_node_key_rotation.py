@@ -57,7 +57,7 @@ def old_copy(cluster: Cluster, id: int) -> None:
     cluster.machines[id].disk.identity = identity_of(id)
 
 
-def test_what_has_the_old_key_alone_opens_nothing_any_more():
+def test_old_key_alone_is_no_longer_accepted():
     cluster = standing()
     call = cluster.ask(2, NodeKeyRotate())
     cluster.until(lambda: call.done, SOON_MS)

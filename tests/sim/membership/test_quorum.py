@@ -32,7 +32,7 @@ def test_options_and_votes_change_while_the_cluster_runs():
         (("votes.n1", "0"), ("votes.n2", "0"), ("votes.n3", "0")),
     ],
 )
-def test_what_makes_no_sense_is_refused_in_words(pairs: tuple[tuple[str, str], ...]):
+def test_invalid_options_are_refused_with_a_message(pairs: tuple[tuple[str, str], ...]):
     cluster = start_cluster()
     assert asked(cluster, 2, QuorumUpdate(pairs))["error"]["code"] == "refused"
 
@@ -96,7 +96,7 @@ def test_later_leader_does_not_record_an_unblock_again():
     assert not any("root cancelled the wait" in line for line in cluster.trace[since:])
 
 
-def test_what_a_loss_would_mean_is_told_by_the_same_arithmetic():
+def test_effect_of_a_loss_is_predicted_by_the_same_arithmetic():
     cluster = start_cluster()
     one = asked(cluster, 1, QuorumInfo(("n2",)))["ok"]["foreseen"]
     two = asked(cluster, 1, QuorumInfo(("n2", "n3")))["ok"]["foreseen"]
@@ -107,7 +107,7 @@ def test_what_a_loss_would_mean_is_told_by_the_same_arithmetic():
     )
 
 
-def test_the_wait_without_fencing_is_told_with_its_end_and_its_reason():
+def test_the_wait_without_fencing_is_reported_with_its_end_and_its_reason():
     cluster = start_cluster(properties=(("stonith-enabled", "false"),))
     cluster.partition((3,), (1, 2))
     cluster.run(4500)

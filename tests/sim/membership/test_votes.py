@@ -22,7 +22,7 @@ def test_votes_that_would_take_quorum_from_the_nodes_here_are_refused(
     assert asked(cluster, 1, QuorumInfo())["ok"]["quorate"]
 
 
-def test_what_a_stop_and_a_removal_would_mean_is_told():
+def test_effect_of_a_stop_and_of_a_removal_is_reported():
     cluster = start_cluster(4)
     cluster.faults.fence_fails = 1.0
     cluster.power_off(4)

@@ -1,4 +1,4 @@
-"""What must never break with remote nodes, judged after each step: M1 to M9 of those that apply."""
+"""The invariants M1 to M9 of remote nodes, checked after each step where they apply."""
 
 from __future__ import annotations
 

@@ -25,7 +25,7 @@ def ways(cluster: RemoteCluster) -> list[str]:
 
 @pytest.mark.parametrize("properties", [(), UNFENCED])
 @pytest.mark.parametrize("profile", ["fast", "standard"])
-def test_one_cut_path_touches_no_service_and_is_used_again_once_mended(properties, profile):
+def test_one_cut_path_touches_no_service_and_is_used_again_once_restored(properties, profile):
     cluster = served(properties=properties, profile=profile)
     since = len(cluster.trace)
     cut_from_host(cluster)

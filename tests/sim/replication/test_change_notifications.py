@@ -19,7 +19,7 @@ def revision_of(call):
     return call.ok["revision"]
 
 
-def test_nothing_is_told_while_nothing_changes():
+def test_nothing_is_reported_while_nothing_changes():
     cluster = start_cluster()
     cluster.run(1500)  # the story of the start is committed
     known = revision_of(asked(cluster))
@@ -30,7 +30,7 @@ def test_nothing_is_told_while_nothing_changes():
     assert revision_of(call) == known
 
 
-def test_change_of_the_configuration_and_loss_of_a_node_are_told_at_once():
+def test_change_of_the_configuration_and_loss_of_a_node_are_reported_at_once():
     cluster = start_cluster()
     call = asked(cluster, revision_of(asked(cluster)))
     cluster.commit(1, lambda tree: set_property(tree, "maintenance-mode", "true"))

@@ -71,7 +71,7 @@ def test_a_follower_that_diverged_tells_so_and_takes_the_leaders_state(both: boo
     assert len(digests(cluster)) == 1 and len(logged) == 1 + both
 
 
-def test_who_diverged_says_so_to_all_and_leads_no_more_before_it_is_mended():
+def test_diverged_node_announces_it_and_does_not_lead_until_repaired():
     cluster = standing(3)
     leader = leader_of(cluster)
     odd = next(id for id in cluster.machines if id != leader)

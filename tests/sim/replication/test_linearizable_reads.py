@@ -28,7 +28,7 @@ def value_in(call: Call, name: str) -> str | None:
     return property_of(Cib.from_bytes(answer["cib"].encode()), name)
 
 
-def test_what_one_node_has_acknowledged_another_reads():
+def test_write_acknowledged_by_one_node_is_read_on_another():
     cluster = standing()
     for number in range(12):
         by = 1 + number % 3

@@ -54,7 +54,7 @@ def test_a_snapshot_is_written_while_decisions_go_on_and_a_start_goes_by_it(
     cluster.until(cluster.at_rest, 30_000)
 
 
-def test_a_log_taken_anew_is_read_before_it_is_gone_by(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_copied_log_is_read_before_it_is_used(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(applying, "VALIDATE_IN_THREAD_BYTES", 1)
     cluster = settled(4)
     write(cluster, 3)

@@ -14,7 +14,7 @@ def lines(cluster: Cluster, name: str, who: str) -> list[str]:
     return [part[3] for part in parts if part[1:3] == [name, who]]
 
 
-def test_a_change_is_told_once_in_the_journal_of_each_node():
+def test_a_change_is_reported_once_in_the_journal_of_each_node():
     cluster = Cluster(1, 3)
     cluster.boot()
     cluster.until(cluster.at_rest, 10_000)
@@ -33,7 +33,7 @@ def test_a_change_is_told_once_in_the_journal_of_each_node():
     assert [line for line in lines(cluster, "n2", "cib") if "->" in line] == logged["n2"]
 
 
-def test_a_change_made_while_a_node_was_away_is_told_there_with_its_time():
+def test_a_change_made_while_a_node_was_away_is_reported_there_with_its_time():
     cluster = Cluster(2, 3)
     cluster.boot()
     cluster.until(cluster.at_rest, 10_000)
@@ -48,7 +48,7 @@ def test_a_change_made_while_a_node_was_away_is_told_there_with_its_time():
     assert not any(", at 20" in line for line in lines(cluster, "n3", "cib"))
 
 
-def test_the_loss_of_a_node_is_told_with_what_moves():
+def test_the_loss_of_a_node_is_reported_with_what_moves():
     cluster = Cluster(3, 3, resources=RESOURCES)
     cluster.boot()
     cluster.until(lambda: cluster.at_rest() and cluster.active("db") != [], 20_000)

@@ -33,7 +33,7 @@ def test_a_lost_node_is_shown_as_lost_with_the_time_until_takeover():
     assert "is lost" not in texts(state(cluster, cluster.members()[0].id))
 
 
-def test_a_node_that_is_waited_for_for_ever_is_told_with_the_way_out():
+def test_a_node_that_is_waited_for_for_ever_is_reported_with_the_way_out():
     cluster = start_cluster(stonith_enabled="false", unfenced_takeover="never")
     (where,) = cluster.active("db")
     cluster.power_off(int(where[1:]))

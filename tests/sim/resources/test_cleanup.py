@@ -38,7 +38,7 @@ def test_of_what_is_in_a_collective_all_is_looked_at_again_unless_strictly() -> 
         before = after
 
 
-def test_what_is_reported_as_failed_is_counted_and_recovered() -> None:
+def test_reported_failure_is_counted_and_recovered() -> None:
     cluster = Cluster(1, 3, resources=RESOURCES)
     cluster.boot()
     cluster.until(cluster.at_rest, 40_000)

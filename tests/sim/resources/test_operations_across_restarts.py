@@ -150,7 +150,7 @@ def test_a_restart_leaves_alone_what_an_administrator_took_out_of_the_cluster():
     assert cluster.active("spare") == [home.name]
 
 
-def test_what_a_node_left_running_is_probed_although_discovery_is_off():
+def test_resource_left_running_is_probed_although_discovery_is_off():
     cluster = Slow()
     home = cluster.host_of("spare")
     cluster.judge.exclusive.add("spare")

@@ -40,7 +40,7 @@ def _gone(cluster: Cluster) -> int:
 
 
 @pytest.mark.parametrize("late", [False, True])
-def test_what_was_stopped_with_its_node_starts_nowhere_else_and_there_again(late: bool):
+def test_resource_stopped_with_its_node_starts_only_there_again(late: bool):
     cluster = start_cluster()
     id = _gone(cluster)
     assert cluster.active("db") == []

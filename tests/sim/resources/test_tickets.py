@@ -34,7 +34,7 @@ def _asked(cluster: Cluster, at: int, request) -> Call:
     return call
 
 
-def test_what_needs_a_ticket_runs_while_it_is_granted_and_on_every_node_it_is_the_same():
+def test_resource_runs_while_its_ticket_is_granted_and_all_nodes_agree():
     cluster = start_cluster()
     answer = _asked(cluster, 2, TicketSet("sales", GRANT)).ok
     assert answer is not None and answer["changed"] and answer["state"]["granted"] == "true"
@@ -92,7 +92,7 @@ def test_a_ticket_of_booth_outlives_a_node_but_not_the_whole_site():
 
 
 @pytest.mark.parametrize("granted", ["true", "false"])
-def test_a_site_that_starts_anew_forgets_the_lease_of_booth(granted: str):
+def test_restarted_site_forgets_the_lease_of_booth(granted: str):
     """With an old lease, boothd would take a ticket that was revoked meanwhile."""
     cluster = start_cluster()
     lease = (("owner", "5"), ("expires", "1"), ("term", "2"))

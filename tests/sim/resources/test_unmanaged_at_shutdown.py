@@ -61,7 +61,7 @@ ON = meta("is-managed", "true")
         (f'<bundle id="a">{OFF}</bundle>', "", {"a-podman-0", "a-ip-192.0.2.1", "a-0"}),
     ],
 )
-def test_what_is_left_alone_follows_templates_parents_and_defaults(resources, defaults, spared):
+def test_unmanaged_state_follows_templates_parents_and_defaults(resources, defaults, spared):
     parts = f"<resources>{resources}</resources><rsc_defaults>{defaults}</rsc_defaults>"
     cib = Cib.from_bytes(f"<cib><configuration>{parts}</configuration></cib>".encode())
     names = ("a", "a:1", "b", "a-podman-0", "a-ip-192.0.2.1", "a-0")

@@ -91,7 +91,7 @@ def test_only_the_copy_that_was_cut_off_stops(count, cut_off, is_unplugged, kept
 
 
 @pytest.mark.slow
-def test_each_split_is_judged_by_itself():
+def test_each_split_is_judged_separately():
     cluster = serving()
     for unplugged, kept in ((1, "n2"), (2, "n1"), (2, "n1"), (1, "n2")):
         split(cluster, unplugged)

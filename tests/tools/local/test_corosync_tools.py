@@ -25,7 +25,7 @@ DOWN = {"reaches": False, "silent_ms": None, "size": 0}
 LINKS = {"2": [UP], "3": [DOWN]}
 
 
-def test_quorum_is_told_as_by_corosync():
+def test_quorum_is_reported_as_by_corosync():
     text = quorum_text(THREE, "Thu Dec 24 03:45:15 2026")
     assert text.splitlines()[2:8] == [
         "Date:             Thu Dec 24 03:45:15 2026",
@@ -52,7 +52,7 @@ def test_quorum_is_told_as_by_corosync():
     assert members_text(THREE, ("address",)).splitlines()[-1] == "         2          1 10.77.0.2"
 
 
-def test_links_are_told_as_by_corosync():
+def test_links_are_reported_as_by_corosync():
     head = "LINK ID 0 udp\n\taddr\t= 10.77.0.1\n\tstatus"
     assert links_text(THREE, LINKS) == (
         f"{head}:\n\t\tnodeid:          1:\tlocalhost\n"

@@ -41,7 +41,7 @@ def test_an_option_is_stronger_than_the_environment(
 
 
 @pytest.mark.parametrize("words", ["cluster stop", "resource restart a", "stonith fence n1"])
-def test_what_needs_the_cluster_refuses_the_file(
+def test_command_that_needs_the_cluster_refuses_a_file(
     shell: Shell, monkeypatch: pytest.MonkeyPatch, words: str
 ):
     monkeypatch.setenv("CIB_file", str(shell.path))
@@ -184,7 +184,7 @@ def test_a_file_without_a_configuration_gets_one(
     assert shell.ids("nvpair") == ["cib-bootstrap-options-batch-limit"]
 
 
-def test_what_needs_no_configuration_is_answered_without_a_cluster(
+def test_command_that_needs_no_configuration_works_without_a_cluster(
     capsys: pytest.CaptureFixture[str],
 ):
     assert main("cibadmin", ["--empty"]) == 0

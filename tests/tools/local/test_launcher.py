@@ -62,7 +62,7 @@ def test_success_is_status_0(tmp_path: Path, daemon: Daemon):
     assert call(tmp_path, "attrd_updater", "-R").returncode == 0
 
 
-def test_an_error_of_the_daemon_is_a_failure_that_is_told(tmp_path: Path, daemon: Daemon):
+def test_an_error_of_the_daemon_is_a_failure_that_is_reported(tmp_path: Path, daemon: Daemon):
     daemon.reply = {"error": {"code": "no-quorum", "message": "nobody leads", "hint": ""}}
     done = call(tmp_path, "crm_master", "-v", "1")
     assert (done.returncode, done.stdout, done.stderr) == (1, "", "crm_master: nobody leads\n")

@@ -70,7 +70,7 @@ def test_primary_in_crash_recovery_fails_only_when_the_recovery_stalls(node: Pos
     os.kill(children(node, "startup")[0], signal.SIGKILL)
 
 
-def test_primary_started_by_hand_fails_its_monitor_and_is_promoted_anew(node: PostgresqlNode):
+def test_primary_started_by_hand_fails_its_monitor_and_is_promoted_again(node: PostgresqlNode):
     node.create_database()
     node.bring_up()
     record = node.attribute("db-record")
