@@ -435,7 +435,7 @@ def test_operations_end_in_complete_or_pending():
 
 
 @pytest.mark.parametrize(
-    ("line", "request"),
+    ("line", "expected_request"),
     [
         ("stonith_admin --reboot=n2 --tag controld", Fence("n2", "reboot", 120_000)),
         ("stonith_admin -F n2 -t 30", Fence("n2", "off", 30_000)),
@@ -449,9 +449,9 @@ def test_operations_end_in_complete_or_pending():
         ("crm_resource -C -r db -n monitor -I 10s", Cleanup("db", "", False, "monitor", 10_000)),
     ],
 )
-def test_action_of_another_component_becomes_a_request(line: str, request: Any):
+def test_action_of_another_component_becomes_a_request(line: str, expected_request: Any):
     result = call(line)
-    assert (result.status, result.then) == (0, request)
+    assert (result.status, result.then) == (0, expected_request)
 
 
 def test_fencing_under_way_is_found_as_agents_look_for_it():

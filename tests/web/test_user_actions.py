@@ -18,7 +18,7 @@ OVERVIEW = overview_of(
 
 
 @pytest.mark.parametrize(
-    ("request", "commands"),
+    ("action", "commands"),
     [
         ({"do": "move", "resource": "web", "node": "n2"}, ["resource move web n2"]),
         (
@@ -50,12 +50,12 @@ OVERVIEW = overview_of(
         ),
     ],
 )
-def test_action_maps_to_the_command_that_one_would_type(request, commands):
-    assert [" ".join(words) for words in commands_of(request, OVERVIEW)] == commands
+def test_action_maps_to_the_command_that_one_would_type(action, commands):
+    assert [" ".join(words) for words in commands_of(action, OVERVIEW)] == commands
 
 
 @pytest.mark.parametrize(
-    "request",
+    "action",
     [
         {},
         {"do": "destroy", "resource": "web"},
@@ -71,6 +71,6 @@ def test_action_maps_to_the_command_that_one_would_type(request, commands):
         {"do": "restart", "resource": "web", "trial": True},
     ],
 )
-def test_action_with_anything_but_known_names_is_refused(request):
+def test_action_with_anything_but_known_names_is_refused(action):
     with pytest.raises(Failed):
-        commands_of(request, OVERVIEW)
+        commands_of(action, OVERVIEW)

@@ -127,7 +127,7 @@ class Desk:
 
 
 @pytest.mark.parametrize(
-    ("words", "given", "request", "expected"),
+    ("words", "given", "expected_request", "expected"),
     [
         ("", {}, Cleanup(), "Cleaned up all resources on all nodes"),
         (
@@ -141,11 +141,11 @@ class Desk:
     ],
 )
 def test_cleanup_asks_for_what_its_words_say(
-    failing: Shell, words: str, given: dict[str, Any], request: Cleanup, expected: str
+    failing: Shell, words: str, given: dict[str, Any], expected_request: Cleanup, expected: str
 ) -> None:
     run: Any = Desk(failing, **given)
     state.cleanup(run, words.split())
-    assert (run.asked, run.printed) == ([request], expected)
+    assert (run.asked, run.printed) == ([expected_request], expected)
     assert isinstance(run, Desk) and not isinstance(run, Run)
 
 
