@@ -235,7 +235,7 @@ class PackedReplies:
 class StoreNewCluster:
     """Store a new cluster's state (keys, first snapshot) on this disk, completely or not at all.
 
-    *secrets* are written with mode 0600 under the cluster's directory: (file name, bytes). The next
+    *secrets* are (name, key) pairs, which are written to `member.json` with mode 0600. The next
     boot's counter will be above *boot*. `Stored` answers.
     """
 

@@ -492,10 +492,11 @@ class LifeCycle:
         # As `verdict`, it decides the next phase, unless a stop, destroy or exit was requested.
         verdict = effect.refused if before is NodePhase.MEMBER else ""
         life = replace(self._retire_member(member), config=member.cluster_state.config)
+
         # Only a destroy has this transition: it is abandoned if a resource could not be stopped.
-        keeps_cluster = bool(life.not_stopped) and self._transition(
-            NodeTrigger.RESOURCE_STOP_FAILED, life
-        )
+        keeps_cluster = False
+        if life.not_stopped:
+            keeps_cluster = self._transition(NodeTrigger.RESOURCE_STOP_FAILED, life)
         if not keeps_cluster:
             self._transition(_TRIGGERS.get(verdict, NodeTrigger.REFUSED), life)
 

@@ -105,6 +105,7 @@ def load_settings(config: str | None, options: dict[str, str]) -> Settings:
     try:
         text = text_of(Path(path).read_bytes(), path, "surrogateescape")
     except OSError as error:
+        # Only the default file is optional.
         if config is not None or not isinstance(error, FileNotFoundError | PermissionError):
             from pcsx.errors import Failed
 

@@ -69,15 +69,21 @@ class LinkQuality:
         too.
         """
         limit = self._working_size if route_size is None else route_size
-        if not any(size < probed <= limit for probed in PACKET_SIZES):
+
+        # A link is healthy if every probe that is within the limit gets through.
+        is_too_small = any(size < probed <= limit for probed in PACKET_SIZES)
+        if not is_too_small:
             self._working_size = size
             self._too_small_since_ms = None
         elif self.is_lossy:  # the probes are lost like any other packet
             self._too_small_since_ms = None
         elif self._too_small_since_ms is None:
-            # The heartbeat process lowers a working size only after it has failed for
-            # `SIZE_HELD_MS`.
-            self._too_small_since_ms = now_ms - (SIZE_HELD_MS if size < self._working_size else 0)
+            # A size that used to work has been failing for a while already: the heartbeat process
+            # lowers it only after `SIZE_HELD_MS`.
+            has_shrunk = size < self._working_size
+            already_failing_ms = SIZE_HELD_MS if has_shrunk else 0
+            self._too_small_since_ms = now_ms - already_failing_ms
+
         since_ms = self._too_small_since_ms
         probing_ms = MISSED_PROBES * SIZE_PROBE_BEATS * timers.calm_ms
         self.drops_large_packets = since_ms is not None and now_ms - since_ms >= probing_ms

@@ -97,9 +97,7 @@ def state_of(
 
 def running_lines(work: WorkingSet, *, hide_inactive: bool) -> list[str]:
     """Return the status lines of all or only active resources, in Pacemaker's format."""
-    chosen = [
-        rsc for rsc in work.resources if not (hide_inactive and not is_active(rsc, partly=True))
-    ]
+    chosen = [rsc for rsc in work.resources if not hide_inactive or is_active(rsc, partly=True)]
     return resource_lines(work, [rsc for rsc in chosen if not is_checker(rsc)])
 
 
@@ -137,7 +135,7 @@ def status_object(
         "resources": [
             resource_object(rsc, stop_reasons, unobserved)
             for rsc in shown
-            if not (rsc.removed and not is_active(rsc, partly=True))
+            if not rsc.removed or is_active(rsc, partly=True)
         ],
         "checks": check_objects(
             work, configured(cib), live["cluster"].get("unproven_checks", ()) if live else ()

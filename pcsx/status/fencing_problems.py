@@ -20,13 +20,15 @@ def fencing_setup_problems(status: Status) -> Iterator[Problem]:
     if "doubt" in fencing or (fencing.get("all_duplicable") and not fencing["required"]):
         return
 
-    # A node arms its watchdog only once it has quorum, so none is armed after a reset.
     timeout_ms = fencing.get("watchdog_timeout_ms", 0)
     awaits_quorum = not status["cluster"]["quorate"]
-    if _lacks_device(status) and not _has_armed_watchdog(status) and timeout_ms and awaits_quorum:
+    has_no_method = _lacks_device(status) and not _has_armed_watchdog(status)
+
+    # A node arms its watchdog only once it has quorum, so none is armed after a reset.
+    if has_no_method and timeout_ms and awaits_quorum:
         return
 
-    if _lacks_device(status) and not _has_armed_watchdog(status):
+    if has_no_method:
         yield _no_method_problem(status)
     elif not fencing["required"]:
         yield _fencing_off_problem(status)

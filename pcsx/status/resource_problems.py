@@ -195,11 +195,18 @@ def _describe_failure(id: str, failed: Sequence[StatusFailure], status: Status) 
     same_nodes = dict.fromkeys(failure["node"] for failure in alike)
     other_nodes = dict.fromkeys(f["node"] for f in failed if f["node"] not in same_nodes)
     nodes = ", ".join(same_nodes)
-    at = f" at {last['at'][11:19]}" if last["at"] else ""
+
+    # Times are in ISO format. The date is shown only if it is not that of the status.
+    date = last["at"][:10]
+    time = last["at"][11:19]
+    at = f" at {time}" if last["at"] else ""
     if last["at"] and not last["at"].startswith(status["at"][:10]):
-        at += f" on {last['at'][:10]}"
+        at += f" on {date}"
+
     reason = f" ({rewrite_reason(last['reason'])})" if last["reason"] else ""
-    reason += f", after a failure on {', '.join(other_nodes)}" if other_nodes else ""
+    if other_nodes:
+        reason += f", after a failure on {', '.join(other_nodes)}"
+
     if _was_found_stopped(last):
         return f"{id} was found stopped on {nodes}{at}{reason}"
     is_probe = last["task"] == "monitor" and not last["interval_ms"]
@@ -219,7 +226,8 @@ def _describe_recovery(failed: Sequence[StatusFailure], where: Sequence[str]) ->
     if outcome == "healed":
         return "has recovered there without a restart."
 
-    if {failure["node"] for failure in failed} <= {*where}:
+    runs_wherever_it_failed = {failure["node"] for failure in failed} <= {*where}
+    if runs_wherever_it_failed:
         was_restarted = outcome == "restarted" and last["task"] in _CHECK_TASKS
         return "was restarted there." if was_restarted else "is now running there."
 

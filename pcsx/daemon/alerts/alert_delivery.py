@@ -132,8 +132,10 @@ class AlertDelivery(MemberPart):
             if order.node in self._senders and now.ms < until_ms:
                 return []
             self._record_result(recipient, UNREACHABLE, (), now)
+
         if recipient.is_committing:
             return []
+
         self._begin_pass_if_due(recipient, messages, now)
         for composed in messages:
             progress = recipient.progress[composed.message]
@@ -250,9 +252,12 @@ class AlertDelivery(MemberPart):
 
         progress.is_deferred = True
         recipient.is_unreachable = results == {UNREACHABLE}
-        # A proxy may defer everything from one node, so the next pass begins elsewhere.
-        later_senders = [node for node in self._senders if node > order.node] or self._senders
-        recipient.sender = later_senders[0] if status == DEFERRED else self._cluster_state.me
+        if status == DEFERRED:
+            # A proxy may defer everything from one node, so the next pass begins elsewhere.
+            later_senders = [node for node in self._senders if node > order.node] or self._senders
+            recipient.sender = later_senders[0]
+        else:
+            recipient.sender = self._cluster_state.me
 
         if recipient.retry_ms is None:
             recipient.retry_ms = now.ms + RETRY_MS[min(recipient.failures, len(RETRY_MS) - 1)]

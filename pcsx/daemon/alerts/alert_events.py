@@ -67,7 +67,9 @@ class AlertEvents(MemberPart):
         """Send alerts for *event*, if any are configured."""
         if event is None or not self.alerts.wanted:
             return []
-        return self._read_recipients(now) or list(self.alerts.send(event, now))
+        if error_notes := self._read_recipients(now):
+            return error_notes
+        return list(self.alerts.send(event, now))
 
     def incident_recipients(self, now: Now) -> list[AlertRecipient]:
         """Return the recipients that get one message per incident instead of one per event."""
@@ -77,6 +79,7 @@ class AlertEvents(MemberPart):
         return [recipient for recipient in self.alerts.recipients if recipient.is_bundled]
 
     def _read_recipients(self, now: Now) -> list[Effect]:
+        """Update `alerts.recipients`; return a log note if that fails, and otherwise nothing."""
         # Read the configuration at each event: events are rare, and rules depend on the time.
         try:
             self.alerts.recipients = alert_recipients(

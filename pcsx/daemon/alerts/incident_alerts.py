@@ -110,11 +110,16 @@ class IncidentAlerts(MemberPart):
         last = events[-1]
 
         # A repeated event (`times` > 1) has a new number, but must not restart the incident's age.
-        if self._first_event[0] == 0 or (self._first_event[0] != first.number and first.times == 1):
+        first_number, _ = self._first_event
+        if first_number == 0 or (first_number != first.number and first.times == 1):
             self._first_event = (first.number, now.ms)
-        if self._last_event[0] != last.number:
+        _, first_arrived_ms = self._first_event
+        age_ms = now.ms - first_arrived_ms
+
+        last_number, _ = self._last_event
+        if last_number != last.number:
             self._last_event = (last.number, now.ms)
-        age_ms = now.ms - self._first_event[1]
+        _, last_arrived_ms = self._last_event
 
         down = self._cluster_state.ledger.event_history.down
         if still_down(events, down):
@@ -135,7 +140,7 @@ class IncidentAlerts(MemberPart):
             ]
             return age_ms >= REPEAT_MS or max(downtimes_ms, default=0) >= UNRESOLVED_MS
 
-        is_quiet = now.ms - self._last_event[1] >= QUIET_MS and self._history_writer.is_settled
+        is_quiet = now.ms - last_arrived_ms >= QUIET_MS and self._history_writer.is_settled
         starts = {event.service: event for event in events if event.ends_outage}.values()
         working = (has_worked(self._cluster_state, start, wall_ms(now)) for start in starts)
         if is_quiet and not downtimes_ms and self._is_idle() and all(working):

@@ -166,16 +166,15 @@ def _to_do_text(to_do: RemainingProblem) -> str:
 
 def _outcome(downtimes: Sequence[ServiceDowntime]) -> str:
     """Summarise the services that are down, or else those that have recovered."""
-    names = [
-        *dict.fromkeys(
-            entry["resource"] for entry in downtimes if entry["runs"] == downtimes[0]["runs"]
-        )
-    ]
+    first = downtimes[0]  # the services that are still down come first
+    alike = (entry for entry in downtimes if entry["runs"] == first["runs"])
+    names = [*dict.fromkeys(entry["resource"] for entry in alike)]
+
     subject = names[0] if len(names) == 1 else f"{len(names)} resources"
-    if not downtimes[0]["runs"]:
+    if not first["runs"]:
         return f"{subject} {'is' if len(names) == 1 else 'are'} not running"
     verb = "was" if len(names) == 1 else "were"
-    return f"{subject} {verb} back up after {duration(downtimes[0]['away_ms'])}"
+    return f"{subject} {verb} back up after {duration(first['away_ms'])}"
 
 
 def _truncated(lines: list[str]) -> list[str]:

@@ -123,10 +123,13 @@ class ProblemEvents(MemberPart):
             self._last_idle_ms = now.ms
         elif now.ms - max(self._last_idle_ms, self._checked_ms) < BUSY_MS:
             return []
-        if not (self._has_changed or self._first_seen_ms or now.ms - self._checked_ms >= IDLE_MS):
+        is_overdue = now.ms - self._checked_ms >= IDLE_MS
+        if not (self._has_changed or self._first_seen_ms or is_overdue):
             return []
+
         if not self._alert_events.incident_recipients(now):
             return []
+
         self._has_changed = False
         self._is_computing = True
         self._checked_ms = now.ms
@@ -208,9 +211,12 @@ class ProblemEvents(MemberPart):
         self._first_seen_ms = {}
         for id, group in sorted(alarms.items()):
             event = _problem_event(id, group, open_events.get(id), seen_ms.get(id, at_ms), at_ms)
-            if event is not None and (is_reported or (id in seen_ms and not has_open_incident)):
+            if event is None:
+                continue
+            was_seen_before = id in seen_ms
+            if is_reported or (was_seen_before and not has_open_incident):
                 events.append(event)
-            elif event is not None:
+            else:
                 self._first_seen_ms[id] = seen_ms.get(id, at_ms)
 
         return [effect for event in events for effect in self._record(event, now)]

@@ -99,6 +99,7 @@ class TimedUndo(MemberPart):
         ledger = self._cluster_state.ledger
         cib = ledger.replica.cib
         if ledger.trials and is_drilling(cib):
+            # Expire each change whose undo would leave the configuration without the drill.
             for name in self._timers.by_name:
                 with suppress(PcsxError):
                     if not is_drilling(self._timers.undone(ledger, name, cib)):
@@ -148,6 +149,7 @@ class TimedUndo(MemberPart):
     ) -> list[Effect]:
         if not answer.index and isinstance(fact, CibChange):
             self._cluster_state.ledger.replica.forget_pending(Change.from_bytes(fact.change))
+
         is_undone = answer.is_committed and isinstance(fact, CibChange)
         if not (is_undone and timer.record and VERIFIED in timer.record.change.client_id):
             return []

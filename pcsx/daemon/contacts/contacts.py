@@ -284,7 +284,8 @@ class Contacts:
 
         hosts = " and ".join(address.host for address in addresses)
         text = f"a machine at {hosts} claims to be {name}, and might be a clone: {reason}"
-        return [Note("node", text, Priority.WARNING)] if is_new_reason else [], reason
+        notes: list[Effect] = [Note("node", text, Priority.WARNING)] if is_new_reason else []
+        return notes, reason
 
     def _poll_addresses(self, member: Member, *, is_isolated: bool, now: Now) -> list[Effect]:
         """If isolated, look for lost addresses; with quorum, propose those of nodes that moved."""

@@ -138,9 +138,11 @@ class Formation:
         if self._answer is not None and self._token == request.token:
             self._answer = _answer_both(self._answer, answer)
             return []
+
         joiner = Joiner(request, life_cycle.own, self._numbers, life_cycle.cluster_name)
         issuer = cluster_of_token(request.token, life_cycle.own.me.suites)
         is_same_cluster = bool(life_cycle.cluster) and life_cycle.cluster == issuer
+
         if is_same_cluster and self._answer is None and life_cycle.member is not None:
             cluster_state = life_cycle.member.cluster_state
             has_joined = cluster_state.quorum.quorate and cluster_state.is_online(cluster_state.me)

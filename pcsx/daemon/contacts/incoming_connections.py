@@ -380,6 +380,7 @@ class IncomingConnections:
             return member.take_snapshot(lambda snapshot, _now: send_reply(answer(here=snapshot)))
         if isinstance(reply, Snapshot) or "keys" not in reply:
             return send_reply(reply)
+
         # The caller gets the keys after an absence, so it also needs the current addresses.
         effects: list[Effect] = []
         config = member.ring.log.voters.newest
@@ -390,10 +391,11 @@ class IncomingConnections:
             effects, reason = self._contacts.handle_move_request(
                 member, new, nonce, now, has_quorum=has_quorum
             )
-            reply |= {"not_followed": reason} if reason else {}
-        addresses = {
-            other.id: other.addresses for other in config.nodes
-        } | member.ring.new_addresses
+            if reason:
+                reply |= {"not_followed": reason}
+
+        configured = {other.id: other.addresses for other in config.nodes}
+        addresses = configured | member.ring.new_addresses
         reply |= {"addresses": addresses_as_json(addresses)}
         # A committed configuration stays valid: it may name a node that is needed for quorum.
         reply |= {"index": member.config_index, "config": cluster_state.config.to_bytes().hex()}

@@ -92,11 +92,9 @@ class OperationEvents:
             self._starts[node, record.resource] = event
 
         if kind == EventKind.FAILURE:
-            if (
-                start
-                and task in (EventTask.MONITOR, REPORTED)
-                and not has_worked(state, start, at_ms)
-            ):
+            # A failure lists its own service if that has not worked since its start.
+            is_failure_while_running = task in (EventTask.MONITOR, REPORTED)
+            if start and is_failure_while_running and not has_worked(state, start, at_ms):
                 event = replace(event, services=(event.service,))
             return self._failure_event(event, record)
 
@@ -138,6 +136,7 @@ class OperationEvents:
         else:
             runs_there = False
         runs_here = plain(probe.rc) == OK
+
         if runs_here == runs_there:
             return None if runs_here else (EventKind.FAILURE, EventTask.MIGRATE_FROM)
         if runs_here == is_source:  # it is running only on the source

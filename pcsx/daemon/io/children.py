@@ -274,9 +274,8 @@ class Children:
 
         program, child = self._loaded.pop(number)
         assert child.input is not None
-        if program == (invocation.argv, invocation.env) and child.input.send_options(
-            invocation.stdin
-        ):
+        is_same_program = program == (invocation.argv, invocation.env)
+        if is_same_program and child.input.send_options(invocation.stdin):
             child.hidden = invocation.hidden
             return child
         self._cancel_preloaded(child)
@@ -608,12 +607,14 @@ def with_secrets(invocation: Invocation) -> tuple[Invocation, str]:
             return invocation, secret.path
         values[secret.name] = value
 
+    # In the environment and in the options on stdin, put each value in place of its placeholder.
     env = tuple((name, values.get(name, value)) for name, value in invocation.env)
     lines = {
         f"{secret_name}={SECRET}".encode(): f"{secret_name}={value}".encode()
         for secret_name, value in values.items()
     }
     stdin = b"\n".join(lines.get(line, line) for line in invocation.stdin.split(b"\n"))
+
     hidden = [values[secret.name] for secret in invocation.secrets if secret.is_hidden]
     return replace(invocation, env=env, stdin=stdin, hidden=(*invocation.hidden, *hidden)), ""
 

@@ -173,8 +173,9 @@ class _Reader:
 
 
 def _alignment(code: str) -> int:
-    if code in "ybgv":
-        return 4 if code == "b" else 1
+    """Return the alignment in bytes of the D-Bus type that begins with *code*."""
+    if code in "ygv":
+        return 1
     if code in "nq":
         return 2
     return 8 if code in "xtd({" else 4
@@ -215,6 +216,8 @@ def encode_call(
         body.put(value_type, value)
 
     header = _Writer()
+
+    # Little-endian, the kind of message, no flags, protocol version 1.
     header.data += bytes([ord("l"), CALL, 0, 1])
     header.put("u", len(body.data))
     header.put("u", serial)
@@ -240,7 +243,7 @@ def encode_call(
 def decode_message(header: bytes, rest: bytes) -> Message:
     """Return the message in the fixed *header* (16 bytes) and the *rest* after it."""
     data = header + rest
-    reader = _Reader(data, 12)
+    reader = _Reader(data, 12)  # the array of header fields begins with its length, at byte 12
     fields: dict[int, Any] = dict(reader.get("a(yv)"))
     reader.skip_to(8)
     body = tuple(reader.get(value_type) for value_type in split(str(fields.get(_SIGNATURE, ""))))

@@ -445,7 +445,8 @@ def _records_of(group: list[Persist], decided: tuple[int, int]) -> list[wal.Reco
     last_entry = next(
         (record for record in reversed(records) if isinstance(record, LogEntry)), None
     )
-    if last_entry is not None and decided[0]:
+    decided_index, _ = decided
+    if last_entry is not None and decided_index:
         records.append(wal.Truncate(last_entry.index + 1, decided))
     return records
 
@@ -457,9 +458,8 @@ class _Files:
         self._path = path
         self._wal = path / "wal"
         self._hard = os.open(path / "hard", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
-        self._slot = wal.newest_slot(os.pread(self._hard, 2 * wal.SLOT_BYTES, 0)) or wal.Slot(
-            0, 0, HardState()
-        )
+        stored_slot = wal.newest_slot(os.pread(self._hard, 2 * wal.SLOT_BYTES, 0))
+        self._slot = stored_slot or wal.Slot(0, 0, HardState())
         self._amnesiac = (path / _AMNESIAC).exists()
 
         self._segments: list[tuple[int, int]] = []
@@ -507,7 +507,8 @@ class _Files:
             self._roll_segment(0)
             return
 
-        last = self._wal / f"{self._segments[-1][0]:08}.seg"
+        last_number, _ = self._segments[-1]
+        last = self._wal / f"{last_number:08}.seg"
         self._fd = os.open(last, os.O_RDWR | os.O_CLOEXEC)
         self._size = os.fstat(self._fd).st_size
 

@@ -118,6 +118,7 @@ class FrameSocket:
         if self._queued_bytes + _PIECE - self._batch_space + len(data) > limit:
             self.dropped += 1
             return False
+
         size = _LENGTH.size + len(data)
         if size > self._batch_space:
             self._finish_batch()
@@ -125,6 +126,8 @@ class FrameSocket:
             self._batch.append(data)
             self._batch_space -= size
             return True
+
+        # The frame is too large for one piece.
         pieces = [data[offset : offset + _PIECE] for offset in range(0, len(data), _PIECE)]
         for piece in pieces[:-1]:
             self._enqueue(_MORE + piece)
@@ -133,7 +136,7 @@ class FrameSocket:
 
     def _enqueue(self, piece: bytes) -> None:
         self._queued.append(piece)
-        self._queued_bytes += len(piece) - 1
+        self._queued_bytes += len(piece) - 1  # without the byte for its kind
 
     def _finish_batch(self) -> None:
         """Combine the queued small frames into one piece."""

@@ -227,6 +227,8 @@ class _Loop:
             brain.flush()
             if not self._is_direct_path_shared:
                 self._share_direct_path()
+
+            # Wait for the socket to become writable exactly while frames are queued for the brain.
             if brain.has_backlog is not self._has_unsent_frames and not brain.closed:
                 self._has_unsent_frames = brain.has_backlog
                 new_mask = select.EPOLLIN | (select.EPOLLOUT if self._has_unsent_frames else 0)
@@ -431,8 +433,9 @@ class _Loop:
         # If the direct path is in use, the brain has copies of the old sockets and needs new ones.
         self._links = {}
         self._link_of = {}
-        self._is_direct_path_shared = self._sessions is None
-        self._spare_until_ms = now_ms + (0 if self._is_direct_path_shared else SPARE_MS)
+        is_direct_path_used = self._sessions is not None
+        self._is_direct_path_shared = not is_direct_path_used
+        self._spare_until_ms = now_ms + (SPARE_MS if is_direct_path_used else 0)
 
         for link, address in enumerate(addresses):
             try:

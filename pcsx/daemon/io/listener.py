@@ -252,21 +252,20 @@ class Listener:
             sum(client.reserved for client in connections)
             for connections in self._connections_by_quota(connection.uid)
         )
-        if class_bytes + size > UNFINISHED_MAX or (
-            connection.uid and user_bytes + size > USER_UNFINISHED_MAX
-        ):
+        exceeds_class_limit = class_bytes + size > UNFINISHED_MAX
+        exceeds_user_limit = connection.uid != 0 and user_bytes + size > USER_UNFINISHED_MAX
+        if exceeds_class_limit or exceeds_user_limit:
             text = "this node is busy: other large requests are still being read"
             raise Failed(text, "Try again in a moment.")
         connection.reserved = size
 
     def limit_unsent(self, uid: int) -> None:
         """Disconnect the slowest client of *uid*, if that user has too many unread replies."""
-        unsent = {
-            client: client.transport.get_write_buffer_size()
-            for client in self._connections_by_quota(uid)[0]
-        }
+        own, _ = self._connections_by_quota(uid)
+        unsent = {client: client.transport.get_write_buffer_size() for client in own}
         if sum(unsent.values()) > USER_UNSENT_MAX or max(unsent.values()) > MAX_UNSENT:
-            max(unsent, key=unsent.__getitem__).transport.abort()
+            slowest = max(unsent, key=unsent.__getitem__)
+            slowest.transport.abort()
 
     def on_request(self, request: Requested) -> None:
         """Pass on a client's request."""

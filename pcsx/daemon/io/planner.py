@@ -151,7 +151,9 @@ class Planner:
                 group.create_task(self._enforce_timeout())
         except BaseExceptionGroup as errors:
             # Not `except*`: early releases of Python 3.11 wrap exceptions raised there in a group.
-            if errors.split((asyncio.IncompleteReadError, ConnectionError, _WorkerLostError))[1]:
+            expected = (asyncio.IncompleteReadError, ConnectionError, _WorkerLostError)
+            _, unexpected = errors.split(expected)
+            if unexpected:
                 raise
             cause = next(
                 (str(e) for e in errors.exceptions if isinstance(e, _WorkerLostError)), None
@@ -243,8 +245,10 @@ class Planner:
             if kind == Frame.FAILED:
                 raise _WorkerLostError(answer)
             del self._pending_jobs[0]
+
             began_s = self._began_s
             self._began_s = time.monotonic()
+
             if kind == Frame.STATUS:
                 self._feed(StatusComputed(job, answer))
             elif kind == Frame.TRIAL:

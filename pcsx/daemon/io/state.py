@@ -83,6 +83,7 @@ class StateDirectory:
         key = file.read_bytes() if file.exists() else None
         if key is not None and len(key) == 32:
             return key
+
         fault = "is missing" if key is None else f"is damaged ({len(key)} bytes instead of 32)"
         if cluster := self.cluster():
             raise disk.unusable_state_error(
@@ -141,7 +142,8 @@ class StateDirectory:
         permanent = markers[0]
         was_permanent = permanent.exists()
         if on:
-            marker = permanent if lasting else markers[-1]
+            until_reboot = markers[-1]  # without a run directory, this is the permanent one
+            marker = permanent if lasting else until_reboot
             marker.parent.mkdir(mode=0o755, parents=True, exist_ok=True)
             marker.touch()
         else:
@@ -348,7 +350,7 @@ def read_bootstrap_key(path: str) -> tuple[bytes | None, str]:
         return None, f"{path}: {error.strerror}"
     if mode & 0o077:
         return None, f"{path} is readable by other users; run chmod 600 {path}"
-    if len(key) >= 64:
+    if len(key) >= 64:  # it may be written in hex digits
         with contextlib.suppress(ValueError, Failed):
             key = bytes.fromhex(text_of(key, path))
     if len(key) != 32:

@@ -126,16 +126,18 @@ class Streams:
             return
         if connection:
             await self._serve(order.stream, *connection, incoming=False)
-        else:
+        else:  # a probe has found the port open, and leaves no connection
             self._feed(StreamOpened(order.stream, order.host, False))
             self._feed(StreamClosed(order.stream))
 
     async def _on_accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         if len(self._strangers) >= STRANGERS_MAX:
+            # Close the oldest stream of the address that has the most.
             counts = Counter(self._strangers.values())
             self._abort(
                 max(self._strangers, key=lambda candidate: counts[self._strangers[candidate]])
             )
+
         stream = self._next_stream
         self._next_stream = self._next_stream + 2
         self._strangers[stream] = _host_of(writer)

@@ -298,7 +298,9 @@ class Units:
         if load_state in _UNUSABLE:
             return NOT_RUNNING, f"{unit} is {state}, and its unit file is {load_state}"
         detail = await self._describe_result(bus, path) if state == "failed" else ""
-        return NOT_RUNNING, f"{unit} is {state}{detail}" if detail else ""
+        if not detail:
+            return NOT_RUNNING, ""
+        return NOT_RUNNING, f"{unit} is {state}{detail}"
 
     async def _load_unit(self, bus: Bus, unit: str) -> str:
         """Return the object path of *unit*, whether its unit file exists or not."""

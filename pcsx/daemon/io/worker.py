@@ -193,11 +193,13 @@ def _serve(sock: socket.socket, state_of: StatusFunction) -> None:
         background.run_until_readable(sock)
         if (header := _receive_exactly(sock, HEADER.size)) is None:
             return
+
         kind, job, length = HEADER.unpack(header)
         body = _receive_exactly(sock, length)
         if body is None:
             return
         value = pickle.loads(body)
+
         if kind == Frame.PART:
             mirror.apply_update(value)
             loss_plans.record_change(value)
@@ -213,6 +215,7 @@ def _serve(sock: socket.socket, state_of: StatusFunction) -> None:
             background.restart(urgent=urgent)
             loss_plans.mark_idle(only=node)
             continue
+
         if kind == Frame.TRIAL:
             answer: object = _run_trial(*value)
         elif kind == Frame.PLAN:
@@ -231,6 +234,7 @@ def _serve(sock: socket.socket, state_of: StatusFunction) -> None:
                     full_plan_s = time.process_time() - began_s
         else:
             answer = _compute_status(state_of, *value)
+
         _reply(sock, kind, job, answer)
         # An incremental plan is too short a job to be followed by a garbage collection.
         if kind != Frame.PLAN or not replanner.was_incremental:

@@ -427,13 +427,14 @@ class World:
         until_ms = now_ms + PULSE_MS
         if self._due_ms is not None and self._due_ms < until_ms:
             until_ms = self._due_ms
+
         if self._timer is not None:
             early_ms = until_ms - self._timer_ms
-            if early_ms >= 0 and (
-                early_ms <= TIMER_KEPT_MS or self._timer_ms - now_ms <= TIMER_KEPT_MS
-            ):
+            is_close = early_ms <= TIMER_KEPT_MS or self._timer_ms - now_ms <= TIMER_KEPT_MS
+            if early_ms >= 0 and is_close:  # a timer that would fire late is never kept
                 return
             self._timer.cancel()
+
         self._timer_ms = until_ms
         self._timer = asyncio.get_running_loop().call_later(
             (until_ms - now_ms) / 1000, self._on_timer

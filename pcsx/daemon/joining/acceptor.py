@@ -315,7 +315,8 @@ class ConnectionAcceptor:
     ) -> list[Effect | Outcome]:
         assert connection.channel is not None
         try:
-            # An unauthenticated request is not parsed, and always gets the same answer.
+            # An unauthenticated request is not parsed. It counts as one with an empty type, so it
+            # always gets the same answer.
             message = json_object(payload) if self._is_authenticated(connection) else {"ask": ""}
             request_type = message["ask"]
         except (ValueError, KeyError) as error:
@@ -372,7 +373,7 @@ class ConnectionAcceptor:
                 ]
             case "release" if stream == self._remote_setup_stream:
                 self._remote_setup_stream = 0
-                return [StoreRemote(next(self._numbers), b"")]
+                return [StoreRemote(next(self._numbers), b"")]  # deletes the credentials
             case "ignite" if stream == self._founder_stream and (adoption := self.adoption):
                 was_started = adoption.is_started
                 adoption.is_started = True
@@ -429,8 +430,10 @@ class ConnectionAcceptor:
         except (ValueError, KeyError, TypeError) as error:
             return self._reject(stream, f"its credentials are invalid: {error}")
         features = self._credentials.me.features
-        if remote.config.level < features[0]:  # a remote node may be older, but not much newer
+        lowest_level, _ = features
+        if remote.config.level < lowest_level:  # a remote node may be older, but not much newer
             return self._reject(stream, level_mismatch(features, remote.config.level))
+
         ticket = next(self._numbers)
         self._remote_setup_stream = stream
         self._store_tickets[ticket] = stream

@@ -459,9 +459,8 @@ class Founder:
             return effects
 
         # A `patient` setup retries until its timeout; others retry only a refusal, and briefly.
-        if not self.request.patient and (
-            reason != "ECONNREFUSED" or now.ms >= self._retry_refused_until_ms
-        ):
+        may_be_starting = reason == "ECONNREFUSED" and now.ms < self._retry_refused_until_ms
+        if not (self.request.patient or may_be_starting):
             return self._fail(Failed(text, hint))
         return self._retry_later(
             peer, Failed(text, hint), f"{text}; trying again", now.ms + RETRY_MS
@@ -493,9 +492,10 @@ class Founder:
     def _survey_if_trusted(self, now: Now) -> list[Effect | Outcome]:
         if self.stage != "trust":
             return []
+        needs_codes = self._bootstrap_key is None
         for peer in self.others:
-            needs_codes = self._bootstrap_key is None
-            if not peer.trusted or (needs_codes and not (peer.compared and peer.accepted)):
+            is_code_confirmed = peer.compared and peer.accepted
+            if not peer.trusted or (needs_codes and not is_code_confirmed):
                 return []
 
         self.stage = "survey"

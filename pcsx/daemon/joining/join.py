@@ -35,6 +35,8 @@ from pcsx.text.typed_json import decode
 from pcsx.values import Now, Tick, split_address
 
 RETRY_HINT: Final = "Nothing was changed on this node. Try again."
+_ROLLBACK_MS: Final = 5_000
+"""The extra time that a failed join gets to delete what it has stored."""
 _ACTIVITIES: Final = {
     "find": "connecting",
     "ask": "waiting for a response",
@@ -227,7 +229,7 @@ class BaseJoiner:
         if self._config is None:
             return self._end(error)
         self._store_ticket = next(self._numbers)
-        self._timeout_at_ms += 5_000  # time for the rollback
+        self._timeout_at_ms += _ROLLBACK_MS
         return [DiscardClusterState(self._store_ticket, self._config.cluster)]
 
     def _end(self, error: PcsxError) -> list[Effect | Outcome]:

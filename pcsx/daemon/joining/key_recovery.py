@@ -196,8 +196,9 @@ class KeyRecovery:
         keys = [self._credentials.me.identity]
         if self.coming:
             keys.append(self.coming)
-        # While this node's key is being rotated, alternate between both keys in each round.
-        self._private_key = keys[self._tries // len(others) % len(keys)]
+        # While this node's key is being rotated, the two keys take turns, one round each.
+        completed_rounds = self._tries // len(others)  # counting this query
+        self._private_key = keys[completed_rounds % len(keys)]
 
         question: dict[str, object] = {"ask": "recall", "lineage": config.lineage}
         if self._lost_links:
@@ -263,11 +264,13 @@ class KeyRecovery:
         # During a change of the cipher suite, `other_key` is a node's key in the inactive suite.
         known = {node.key if is_active else node.other_key for node in self._config.nodes}
         known -= {public_of(self._credentials.me.identity, suite), b""}
+        if peer in known:
+            return True
+
         proof = answer.get("formerly")
-        return peer in known or (
-            isinstance(proof, str)
-            and any(vouched(self._private_key, key, peer, suite) == proof for key in known)
-        )
+        if not isinstance(proof, str):
+            return False
+        return any(vouched(self._private_key, key, peer, suite) == proof for key in known)
 
     def _read_answer(self, answer: Mapping[str, object], suite: CipherSuite) -> Iterator[Recovered]:
         assert self._config is not None
@@ -278,13 +281,15 @@ class KeyRecovery:
             yield MoveNotAccepted(reason)
         if newer is not None:
             yield newer
+
         outcome = _verdict_or_keys(answer)
         if isinstance(outcome, MembershipEnded) and outcome.verdict == "REMOVED":
             # While the node's key is being changed, others know only one of its two keys. So the
             # node counts as removed only if it was refused with both.
             self._rejected_keys.add(self._private_key)
             own_keys = {self._credentials.me.identity, self.coming} - {b""}
-            if not own_keys <= self._rejected_keys:
+            is_rejected_with_all_keys = own_keys <= self._rejected_keys
+            if not is_rejected_with_all_keys:
                 return
         if outcome is not None:
             yield outcome

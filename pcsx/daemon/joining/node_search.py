@@ -45,7 +45,7 @@ MDNS_HINT: Final = "mDNS needs multicast and UDP port 5353"
 
 
 class NodeSearch:
-    """Searches in rounds, until `found` holds the addresses or `faults` holds the errors.
+    """Searches in rounds, until `networks` holds the addresses or `faults` holds the errors.
 
     *discovery* says whether this node may use mDNS.
     """
@@ -199,13 +199,14 @@ class NodeSearch:
         Cloned machines have the same key, but each has an address that the other lacks.
         """
         hosts = set(announcement.addresses)
-        # The same machine: all other fields are equal, and one address list contains the other.
-        self._discovered = [
-            known
-            for known in self._discovered
-            if replace(known, addresses=announcement.addresses) != announcement
-            or not (hosts <= set(known.addresses) or hosts >= set(known.addresses))
-        ]
+
+        def is_same_machine(known: NodeDiscovered) -> bool:
+            """Return whether one address list contains the other, and all else is equal."""
+            if replace(known, addresses=announcement.addresses) != announcement:
+                return False
+            return hosts <= set(known.addresses) or hosts >= set(known.addresses)
+
+        self._discovered = [known for known in self._discovered if not is_same_machine(known)]
         if hosts and len(self._discovered) < DISCOVERED_MAX:
             self._discovered.append(announcement)
 
@@ -216,10 +217,12 @@ class NodeSearch:
             self._choose(is_last=is_last)
         if self.faults or self.networks:
             return []
+
         obstacles = self.obstacles()
         if is_last:
             self.faults = obstacles
             return []
+
         undiscovered = [name for name in self._needing_mdns() if not self._announcements_of(name)]
         text = f"still looking: {obstacles[0].text}"
         if not self._candidate_addresses()[self._me.name]:
@@ -237,7 +240,7 @@ class NodeSearch:
     # --- choosing ---------------------------------------------------------------------------------
 
     def _choose(self, *, is_last: bool) -> None:
-        """Set `found` if all nodes share a network.
+        """Set `networks` if all nodes share a network.
 
         In the last round (*is_last*), it is enough that each node has exactly one address.
         """
@@ -300,10 +303,11 @@ class NodeSearch:
         known = [addresses[0] for addresses in self._explicit.values()]
         resolved = [self._resolved_hosts.get(name) for name in self._without_address]
         known += [Address(hosts[0], self._me.port) for hosts in resolved if hosts]
-        # Either addresses were given, or several names all resolve, each to a different address.
-        is_intentional = bool(self._explicit) or (
-            all(resolved) and len(set(known)) == len(resolved) > 1
+        # Several names all resolve, each to a different address.
+        are_names_distinct = (
+            len(resolved) > 1 and all(resolved) and len(set(known)) == len(resolved)
         )
+        is_intentional = bool(self._explicit) or are_names_distinct
         return is_intentional and all(ip_address(address.host).is_loopback for address in known)
 
     def _needing_mdns(self) -> list[str]:
@@ -342,11 +346,9 @@ class NodeSearch:
     def _describe_other_waiting_nodes(self) -> str:
         wanted = {node.name for node in self._request.nodes}
         others = sorted({announcement.name for announcement in self._discovered} - wanted)
-        return (
-            (f"other nodes that are waiting to join a cluster: {', '.join(others[:8])}")
-            if others
-            else ""
-        )
+        if not others:
+            return ""
+        return f"other nodes that are waiting to join a cluster: {', '.join(others[:8])}"
 
     def _not_found_error(self, name: str) -> Finding:
         advice = f"Specify its address, for example {name}=192.0.2.1"

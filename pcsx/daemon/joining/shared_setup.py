@@ -87,13 +87,12 @@ class SharedSetup:
         if founder.is_before_adoption and self._current_adoption() is not None:
             self._founder = None
             return [*founder.disconnect(), *self._follow_or_found(now)]
+
         outcomes = founder.step(event, now)
-        if (
-            founder.stage != "over"
-            or not founder.lost_to_other_founder
-            or now.ms >= self._timeout_at_ms
-        ):
+        has_lost = founder.stage == "over" and founder.lost_to_other_founder
+        if not has_lost or now.ms >= self._timeout_at_ms:
             return outcomes
+
         # Another founder has won. Hide the failure, and at the next tick follow it or try again.
         self._founder = None
         self._poll_ms = now.ms + POLL_MS
@@ -170,8 +169,14 @@ def matches_request(request: ClusterSetup, config: RingConfig) -> bool:
         return False
     if request.cipher not in ("", config.suite):
         return False
-    return all(
-        split is not None and (split[0] in hosts[node.name] or not is_numeric(split[0]))
-        for node in request.nodes
-        for split in (split_address(text, 1) for text in node.addresses)
-    )
+
+    # Each address that was given as an IP address must be in use. Host names cannot be compared.
+    for node in request.nodes:
+        for text in node.addresses:
+            host_and_port = split_address(text, 1)  # the port does not matter
+            if host_and_port is None:
+                return False
+            host, _ = host_and_port
+            if host not in hosts[node.name] and is_numeric(host):
+                return False
+    return True

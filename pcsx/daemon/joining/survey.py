@@ -188,7 +188,9 @@ def check_surveys(surveys: dict[str, Survey], suite: CipherSuite) -> Iterator[Fi
                 hint="Use that name, or change the name setting in that node's pcsx.toml.",
             )
 
-        if survey.protocol != VERSION or survey.features[1] < FEATURES[0]:
+        _, its_highest_level = survey.features
+        our_lowest_level, _ = FEATURES
+        if survey.protocol != VERSION or its_highest_level < our_lowest_level:
             text = (
                 f"{name} is running pcsx {survey.version}, which is not compatible with this "
                 "version"

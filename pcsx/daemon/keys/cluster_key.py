@@ -111,6 +111,7 @@ class Rotation:
 
     def waits_for(self, trust: KeyAndTokenState, nodes: Collection[int]) -> list[int]:
         """Return those of *nodes* whose report is missing for the next step."""
+        # A prepared key must be reported as stored, and an active one as used.
         awaited_report = (trust.pending, False) if trust.pending else (trust.active, True)
         return sorted(set(nodes) - self._reports.get(awaited_report, set()))
 
@@ -204,16 +205,19 @@ class Rotation:
         if proposed in (b"", trust.pending):
             self._proposed = None
             proposed = b""
+
         self._next_offer_ms = now.ms
         active = self._find_key(trust.active) if trust.active else self.keys[0]
         if active is None:
             return []  # this node has yet to receive the active key from a peer
+
         upcoming = [key for digest in (trust.pending, proposed) if (key := self._find_key(digest))]
         # The most recently used key comes first. A node that lags behind may still be using it.
         previous = [key for key in self.keys if key not in (active, *upcoming)][:1]
         new_keys = self._with_borrowed((active, *(previous if trust.overlaps else ()), *upcoming))
         if new_keys == self.keys:
             return self._report(trust)
+
         changes_active = new_keys[0] != self.keys[0]
         self.keys = new_keys
         if changes_active:

@@ -175,16 +175,15 @@ class Keys(MemberPart):
         A node that is known to be down, or has been absent for long, gets the key when it returns,
         authenticated by its own key.
         """
-        return [
-            node.id
-            for node in self._cluster_state.config.nodes
-            if node.id in self._cluster_state.members
-            or not (
-                self._cluster_state.is_clean_down(node.id)
-                or now.ms - max(self._cluster_state.lost_ms.get(node.id, 0), self.led_ms)
-                >= cluster_key.ABSENT_MS
-            )
-        ]
+        state = self._cluster_state
+
+        def is_skipped(id: int) -> bool:
+            if id in state.members:
+                return False
+            absent_since_ms = max(state.lost_ms.get(id, 0), self.led_ms)
+            return state.is_clean_down(id) or now.ms - absent_since_ms >= cluster_key.ABSENT_MS
+
+        return [node.id for node in state.config.nodes if not is_skipped(node.id)]
 
     def lead(self, now: Now) -> list[Effect]:
         """Take the leader's next step in the rotation of the cluster's key."""

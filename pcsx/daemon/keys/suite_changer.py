@@ -204,6 +204,7 @@ class SuiteChanger(MemberPart):
         self._reports.pop(id, None)
 
     def _close_dialogues(self, only: int | None = None) -> list[Effect]:
+        """Close the connections to the machine with the id *only*, or by default to all."""
         closed = [entry for entry in self._dialogues if only in (None, entry[0])]
         self._dialogues = [entry for entry in self._dialogues if entry not in closed]
         return [effect for _, dialogue in closed for effect in dialogue.close()]
@@ -216,6 +217,7 @@ class SuiteChanger(MemberPart):
         self._is_polling = False
         self._due_ms = now.ms + ROUND_PAUSES_MS[min(self._rounds, len(ROUND_PAUSES_MS) - 1)]
         self._rounds += 1
+
         if self._request is not None:
             suite, started = self._request
             self._request = None
@@ -223,6 +225,7 @@ class SuiteChanger(MemberPart):
                 return effects + self._propose_first_stage(suite, started, now)
             except PcsxError as error:
                 return effects + started(error)
+
         state = self._cluster_state
         if state.leading and state.config.is_changing_suite and not self.list_waits():
             effects += self._propose_next_stage(now)
@@ -280,7 +283,9 @@ class SuiteChanger(MemberPart):
             if config.is_changing_suite:  # another leader has begun a change meanwhile
                 raise Failed("a change is already in progress")
             voters = {node.id: node.key for node in config.nodes}
-            voters |= {WITNESS: config.witness.key} if config.witness is not None else {}
+            if config.witness is not None:
+                voters[WITNESS] = config.witness.key
+
             # A node that has joined or replaced its key since it was asked would get a new key
             # that it does not own, or none.
             if any(keys.get(id, {}).get(suite.other) != key for id, key in voters.items()):

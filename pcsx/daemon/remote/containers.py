@@ -238,7 +238,10 @@ class Containers:
     # --- connections ------------------------------------------------------------------------------
 
     def run(self, child: int, order: ActionOrder, now: Now) -> list[ConnectionEffect]:
-        """Carry out an operation of the connection to a container."""
+        """Carry out an operation of the connection to a container, with OCF exit codes.
+
+        0 is success, 1 a generic error, and 7 "not running".
+        """
         match order.task:
             case "start" | "migrate_from":
                 return self._start(child, order, now)
@@ -261,9 +264,8 @@ class Containers:
 
     def kill(self, child: int) -> list[ConnectionEffect] | None:
         """Abort the start *child*; return None if it is unknown here or runs as a process."""
-        if child in self._start_deadlines or any(
-            hosted.start == child for hosted in self._running.values()
-        ):
+        is_pending_start = any(hosted.start == child for hosted in self._running.values())
+        if child in self._start_deadlines or is_pending_start:
             return self._fail_start(child, Exit(signal=9))
         return None
 
@@ -440,7 +442,7 @@ class Containers:
     ) -> list[ConnectionEffect]:
         order = hosted.local.executor.order_of(child)
         if order is None or invocation.unit is not None:
-            refused = ChildExited(child, Exit(code=5, stderr=NO_UNITS))
+            refused = ChildExited(child, Exit(code=5, stderr=NO_UNITS))  # OCF: not installed
             return self._step(hosted, refused, now)
 
         hosted.calls[child] = order.resource

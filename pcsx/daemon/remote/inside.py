@@ -94,11 +94,14 @@ def call_inside(
     if program[0] == "/bin/sh":  # one of our own agents, which is a shell script
         program[:2] = [f"{TOOLS}/{Path(program[1]).name}"]
     argv = ("/bin/sh", f"{TOOLS}/run", resource, str(call), *program)
+
     direct = Inside(container, argv, tuple(dict.fromkeys(names)))
     env = {**dict(invocation.env), "PATH": base_environment(host)["PATH"]}
+
     # A container may change its own parameters, so the host's systemd must not run their command.
     if invocation.unit is not None and invocation.unit.definition:
         invocation = replace(invocation, unit=None)
+
     can_export = all(_VARIABLE.fullmatch(name) for name in names)
     return replace(
         invocation,

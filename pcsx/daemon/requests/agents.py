@@ -123,6 +123,7 @@ def test_alert(context: RequestContext, request: TestAlert, now: Now) -> list[Ef
             raise Failed(
                 f"'{request.kind}' is not a valid event type", f"Valid types: {', '.join(KINDS)}."
             )
+
         name = member.cluster_state.name
         samples = {
             "node": node_event(name, member.me, "member"),
@@ -133,6 +134,7 @@ def test_alert(context: RequestContext, request: TestAlert, now: Now) -> list[Ef
             "resource": AlertEvent("resource", name, "ok", _SAMPLE_RESOURCE_VARIABLES),
         }
         event = replace(samples[request.kind], desc=f"TEST: {samples[request.kind].desc}")
+
         deliveries: list[dict[str, object]] = []
         effects: list[Effect] = []
         for recipient in matching:
@@ -141,14 +143,15 @@ def test_alert(context: RequestContext, request: TestAlert, now: Now) -> list[Ef
                 deliveries.append(_delivery(called.recipient, called.path, exited.exit))
                 exited_at = context.life_cycle.now
                 is_last = len(deliveries) == len(matching)
-                fault_effects = (
-                    []
-                    if member.gone
-                    else member.alert_events.on_delivery_exit(called, exited.exit, exited_at)
-                )
-                return fault_effects + (
-                    context.ok({"node": name, "told": deliveries}) if is_last else []
-                )
+
+                follow_ups: list[Effect] = []
+                if not member.gone:
+                    follow_ups += member.alert_events.on_delivery_exit(
+                        called, exited.exit, exited_at
+                    )
+                if is_last:
+                    follow_ups += context.ok({"node": name, "told": deliveries})
+                return follow_ups
 
             host = context.life_cycle.host
             cluster = member.cluster_state.config.name

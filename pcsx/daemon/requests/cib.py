@@ -207,12 +207,13 @@ def _commit(context: RequestContext, request: Commit, now: Now) -> list[Effect]:
             then = partial(on_validated, member, is_dry_run_done)
             return when_checked(context, proposal, then, now)
         except Conflict as conflict:
-            # A client that retries before the rival change is committed would only conflict again.
-            fail = partial(context.fail, conflict)
-            if member.ledger.replica.pending and member.proposals.watch_last_proposal(
-                lambda *_: fail()
-            ):
-                return []
+            # If a rival change is still pending, report the conflict only once that is decided. A
+            # client that retried earlier would conflict again.
+            if member.ledger.replica.pending:
+                fail = partial(context.fail, conflict)
+                is_deferred = member.proposals.watch_last_proposal(lambda *_: fail())
+                if is_deferred:
+                    return []
             raise
 
     def on_validated(
@@ -228,6 +229,7 @@ def _commit(context: RequestContext, request: Commit, now: Now) -> list[Effect]:
             if validated.changed:
                 return context.ok(result)
             return unchanged(context, result, now, after_open=replica.pending > 0)
+
         change: Change = validated
         until_s = _deadline_s(request.confirm_ms, now) if request.confirm_ms else 0
         entry = encode(CibChange(change.to_bytes(), until_s))
@@ -236,6 +238,7 @@ def _commit(context: RequestContext, request: Commit, now: Now) -> list[Effect]:
         except PcsxError:
             replica.forget_pending(change)
             raise
+
         # Run the scheduler on the new configuration first, and then validate the change again.
         if not is_dry_run_done and must_try(context, old, new := replica.tip):
             replica.forget_pending(change)
@@ -299,6 +302,7 @@ def _confirm(
         trials = member.ledger.trials
         if request.change and request.change not in trials:
             raise _nothing_to_confirm(f"change {request.change} is not")
+
         # Keeping a command's temporary change could leave a service stopped for good.
         waiting = [name for name in sorted(trials) if not is_temporary(member.ledger, name)]
         names = [request.change] if request.change else waiting
@@ -308,6 +312,7 @@ def _confirm(
             names = [name for name in names if _is_author(context.subject, member.ledger, name)]
         if not names:
             raise NotAuthorised(context.subject.name, "confirm another user's change")
+
         pending = set(names)
         effects: list[Effect] = []
         for name in names:

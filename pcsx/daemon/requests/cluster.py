@@ -181,7 +181,8 @@ def start(context: RequestContext, request: NodeStart, now: Now) -> list[Effect]
     def answer(replies: NodeAnswers) -> list[Effect]:
         """Reply to the client once all nodes have replied."""
         result.update(replies)
-        return [] if awaited - set(result) else list(context.answer({"nodes": result}, True))
+        is_complete = awaited <= set(result)
+        return list(context.answer({"nodes": result}, True)) if is_complete else []
 
     effects: list[Effect] = []
     member = life_cycle.member
@@ -218,7 +219,8 @@ def at_boot(context: RequestContext, request: AtBoot, now: Now) -> list[Effect]:
 
         def on_exit(event: ChildExited) -> list[Effect]:
             if event.exit.code == 0:
-                has_changed = any(word in event.exit.stderr for word in (b"Created ", b"Removed "))
+                markers = (b"Created ", b"Removed ")  # systemctl reports each link that it changes
+                has_changed = any(marker in event.exit.stderr for marker in markers)
                 return context.ok({"node": name, "on": request.on, "changed": has_changed})
             why = event.exit.stderr.decode(errors="replace").strip() or "the command failed"
             return context.fail(Failed(f"systemctl {word} {SERVICE} on {name}: {why}", hint))
@@ -408,11 +410,12 @@ def transitions(context: RequestContext, request: Transitions, now: Now) -> list
     )
     payload = json.dumps(request.to_json()).encode()
     caller = context.subject.to_text()
+
     if not request.number:  # a request for the list
         with reading_input():
             rows = _decision_rows(member)
         while context.was_forwarded and len(json.dumps(rows)) > _FORWARDED_MAX:
-            rows.pop()
+            rows.pop()  # the oldest
         if not dc:
             return context.ok({"transitions": rows})
 
@@ -423,6 +426,7 @@ def transitions(context: RequestContext, request: Transitions, now: Now) -> list
             return list(context.answer({"transitions": newest[::-1]}, last))
 
         return list(member.forwards.send(dc, payload, caller, merge, now))
+
     for decision in member.decisions.kept:
         if decision.number == request.number:
             return context.report(partial(_decision_json, context, decision))

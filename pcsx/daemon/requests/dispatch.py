@@ -147,6 +147,7 @@ class RequestDispatch:
             error = reply.to_json() if isinstance(reply, PcsxError) else None
             refused = error is not None and last and context.request is not _UNPARSED
             notes = note(context.request, context.user, error) if refused and error else []
+
             if (client, id) not in self._open:
                 return list(notes)
             if last:
@@ -311,9 +312,9 @@ class RequestDispatch:
             def on_checked(safeguard: Request | None, later: Now) -> list[Effect]:
                 # A client that has gone meanwhile would never release its lock.
                 is_gone = context.client and not any(c is context for c in self._open.values())
-                return (
-                    handle(later, safeguard) if safeguard and not is_gone else context.fail(error)
-                )
+                if safeguard and not is_gone:
+                    return handle(later, safeguard)
+                return context.fail(error)
 
             if member and member is self._life_cycle.member and isinstance(error, NotAuthorised):
                 state = member.cluster_state

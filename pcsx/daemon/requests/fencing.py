@@ -53,6 +53,7 @@ def fence(context: RequestContext, request: Fence, now: Now) -> list[Effect]:
                     f"Power {request.node} off, and then run: pcsx stonith confirm {request.node}"
                 )
             raise Failed(f"no fence device can fence {request.node}", hint)
+
         if (case := member.ledger.open_case(target)) is not None:
             if case.action != request.action:
                 raise Failed(
@@ -63,11 +64,13 @@ def fence(context: RequestContext, request: Fence, now: Now) -> list[Effect]:
                 )
             member.fences.wait_for_case(case.case, context.answer)
             return []
+
         # Join an identical request that has been proposed but is not committed yet.
         proposed_action, proposed_waiters = member.fences.asked.get(target, ("", []))
         if proposed_action == request.action:
             proposed_waiters.append(context.answer)
             return []
+
         intent = FenceIntent(
             target=target,
             boot=member.cluster_state.newest_boot(target),
@@ -128,9 +131,9 @@ def confirm(context: RequestContext, request: ConfirmFence, now: Now) -> list[Ef
         )
         return list(member.proposals.propose(fact, now, on_proposed))
 
-    return _confirm_alone(context, request, now) or context.on_leader(
-        serve, now, lookup="pcsx stonith history"
-    )
+    if effects := _confirm_alone(context, request, now):
+        return effects
+    return context.on_leader(serve, now, lookup="pcsx stonith history")
 
 
 def _target_named(cluster_state: ClusterState, name: str) -> int:
@@ -230,6 +233,7 @@ def probe(context: RequestContext, request: ProbeDevices, now: Now) -> list[Effe
         if request.device and request.device not in ids:
             raise Failed(f"fence device '{request.device}' does not exist, or is disabled")
         selected_ids = [request.device] if request.device else ids
+
         waiting: dict[str, deque[tuple[str, str, Invocation]]] = {}
         state = member.cluster_state
         # A guest node is fenced by stopping its machine, and needs no device.
@@ -240,6 +244,7 @@ def probe(context: RequestContext, request: ProbeDevices, now: Now) -> list[Effe
                 inquiry = member.fences.fencer.known.status_call(id, target)
                 if inquiry is not None:
                     waiting.setdefault(id, deque()).append((target, *inquiry))
+
         results: list[DeviceProbe] = []
         name = member.cluster_state.name
         devices = member.fences.fencer.known.devices
@@ -249,10 +254,14 @@ def probe(context: RequestContext, request: ProbeDevices, now: Now) -> list[Effe
             if not waiting[id]:
                 del waiting[id]
                 reply = partial(context.ok, {"node": name, "asked": results})
+
                 # The last device to finish replies, once the results are visible in the status.
-                if waiting or member.gone:
-                    return [] if waiting else reply()
+                if waiting:
+                    return []
+                if member.gone:
+                    return reply()
                 return member.fence_evidence.reply_when_published(reply, context.life_cycle.now)
+
             target, action, invocation = waiting[id].popleft()
 
             def on_exit(exited: ChildExited) -> list[Effect]:

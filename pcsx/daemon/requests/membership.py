@@ -68,9 +68,8 @@ def admit(context: RequestContext, request: NodeAdmit, now: Now) -> list[Effect]
         key = bytes_of(request.key, "the key", 32)
 
         if _find_unfinished_join(member, member.ring.log.voters.newest, request.name, key) is None:
-            if all(
-                token.id != token_id for token in member.ledger.trust.valid(now.wall.timestamp())
-            ):
+            valid_tokens = member.ledger.trust.valid(now.wall.timestamp())
+            if not any(token.id == token_id for token in valid_tokens):
                 text = "the token has already been used, was revoked, or has expired"
                 raise Failed(text, "Create a new one with pcsx cluster token.")
             _check_name_is_free(member, request.name)
@@ -259,10 +258,8 @@ def _try_address(context: RequestContext, request: LinkChange, now: Now) -> list
         if host_and_port is None or not is_numeric(host_and_port[0]):
             raise Failed(f"{text!r} is not a valid IP address for {name}", "Use HOST or HOST:PORT.")
 
-        is_only_link = (
-            # A negative link number means a new link, which replaces none.
-            len(own_node.addresses) == 1 and request.link >= 0
-        )
+        # A negative link number means a new link, which replaces none.
+        is_only_link = len(own_node.addresses) == 1 and request.link >= 0
         peers = [
             node.addresses[0]
             for node in config.nodes

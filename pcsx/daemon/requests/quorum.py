@@ -56,13 +56,13 @@ def update(context: RequestContext, request: QuorumUpdate, now: Now) -> list[Eff
             require_quorum(member.ring, member.cluster_state.members, changed)
             return changed
 
-        if not any(
-            node.votes for node in _with_options(member.ring.log.voters.newest, pairs).nodes
-        ):
+        nodes = _with_options(member.ring.log.voters.newest, pairs).nodes
+        if not any(node.votes for node in nodes):
             raise Refused(
                 [Finding.error("no-votes", "votes", "at least one node must have a vote")]
             )
-        edit(member.ring.log.voters.newest)
+
+        edit(member.ring.log.voters.newest)  # a dry run, so that errors are reported at once
         return list(
             member.proposals.edit(
                 edit, now, _reply_when_committed(context, {"updated": sorted(pairs)})

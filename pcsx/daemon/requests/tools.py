@@ -160,6 +160,7 @@ def _apply(
                 if isinstance(change, Update) and change.node == node.id
             )
             check_attributes(node.name, node.attributes, updates)
+
     effects: list[Effect] = []
     for event in result.transient:
         effects += member.set_attributes(event, now)
@@ -233,13 +234,11 @@ def _node_facts(member: Member, node: RingNode | RemoteEntry) -> NodeFacts:
 
 
 def _devices(member: Member, target: str) -> tuple[str, ...]:
-    if target:
-        return (
-            member.fences.fencer.known.candidates(target)
-            if member.cluster_state.config.named(target)
-            else ()
-        )
-    return tuple(device.id for device in member.fences.fencer.known.devices.devices)
+    """Return the fence devices for the cluster node *target*, or all of them if that is empty."""
+    known = member.fences.fencer.known
+    if not target:
+        return tuple(device.id for device in known.devices.devices)
+    return known.candidates(target) if member.cluster_state.config.named(target) else ()
 
 
 def _running(member: Member) -> tuple[Running, ...]:
@@ -262,6 +261,7 @@ def _run_follow_up(
             reply = {"ok": False, "reason": str(reply)}
         if not last:
             return []
+
         failure = f"{request.tool}: {reply.get('reason') or 'the operation failed'}\n"
         final = followed(result, failure if reply.get("ok") is False else reply)
         if final.then is not None:

@@ -117,7 +117,8 @@ class LeaderRequests:
     def _can_expect_leader(self) -> bool:
         """Return whether a leader can be expected, because the votes are enough to elect one."""
         quorum = self._cluster_state.quorum
-        return quorum.votes >= quorum.needed > 0 and "blocked" not in quorum.flags
+        has_enough_votes = quorum.needed > 0 and quorum.votes >= quorum.needed
+        return has_enough_votes and "blocked" not in quorum.flags
 
     def _leader(self, request: LeaderRequest) -> int:
         """Return the member that can serve *request*, or 0."""
@@ -142,6 +143,7 @@ class LeaderRequests:
         was_not_served = isinstance(reply, NotLeading)
         if not last or error is None:
             return request.answer(reply, last)
+
         if was_not_served or (request.repeatable and isinstance(error, NoQuorum | MemberLost)):
             # A lost leader may have made the change, whatever a later attempt is told.
             if not isinstance(request.refusal, MemberLost):
@@ -151,6 +153,7 @@ class LeaderRequests:
             self._waiting.append(request)
             self._check_ms = 0  # the next `tick` sends it again
             return []
+
         if isinstance(error, MemberLost):
             text = f"{error}, so the outcome is unknown; check {request.lookup}"
             return request.answer(NoQuorum(text), True)

@@ -93,12 +93,15 @@ class LockService(Service):
 
     def quorum_changed(self, quorum: QuorumProgress) -> list[Effect]:
         """If quorum was lost, revoke all locks that this node's clients hold or are waiting for."""
-        if quorum["quorate"] or not self._context.quorate:
+        is_lost = self._context.quorate and not quorum["quorate"]
+        if not is_lost:
             return []
+
         self._is_lock_lost |= bool(self.table.count())
         # The view may stay the same, and then only these messages free the locks on other members.
         freed = [Freed(name, client) for client, names in self._answers.items() for name in names]
         effects = self._report(self.table.quorum_lost())
+
         answers_by_client = self._answers
         self._answers = {}
         for client in answers_by_client.values():

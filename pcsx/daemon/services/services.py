@@ -132,14 +132,13 @@ class Services:
         try:
             if is_sent(data):
                 is_wanted = sender == self.context.me or self.groups.is_used
-                return (
-                    self.groups.apply_message(sender, read_sent(data), sequence)
-                    if is_wanted
-                    else []
-                )
+                if not is_wanted:
+                    return []
+                return self.groups.apply_message(sender, read_sent(data), sequence)
             message = CODEC.decode(data)
         except Malformed as error:
             return [port.Note("services", f"invalid message from node {sender}: {error}")]
+
         effects: list[Effect] = []
         for service in self._listeners[message.__class__]:
             effects += service.apply_message(sender, message, sequence)

@@ -346,7 +346,8 @@ class ClusterState:
         absent = [node for node in self.config.nodes if node.id not in self.members]
         down = [node.id for node in absent if self.is_clean_down(node.id)]
         missing = [node.id for node in absent if node.votes and node.id not in down]
-        return self.quorum.quorate and self.all_heard and not missing, down
+        can_grant = self.quorum.quorate and self.all_heard and not missing
+        return can_grant, down
 
     def is_needed_for_quorum(self, id: int) -> bool:
         """Return whether the other members would have no quorum if the node *id* were fenced."""
@@ -362,7 +363,8 @@ class ClusterState:
             and LOG not in nodes[member].attributes
         }
         member_votes = sum(node.votes for node in self.config.nodes if node.id in self.members)
-        return not keeps_quorum_without(id, self.config, boots, self.quorum.votes - member_votes)
+        witness_votes = self.quorum.votes - member_votes
+        return not keeps_quorum_without(id, self.config, boots, witness_votes)
 
     def is_held(self, id: int) -> bool:
         """Return whether the resources of the lost node *id* must wait for an unfenced takeover."""
@@ -415,7 +417,8 @@ class ClusterState:
     def last_known(self, remote: RemoteEntry) -> tuple[int, tuple[tuple[str, str], ...]]:
         """Return the newest boot of *remote*, and its transient attributes."""
         node = self.node_table.nodes.get(remote.id)
-        return self.newest_boot(remote.id), tuple(sorted(node.attributes.items())) if node else ()
+        attributes = tuple(sorted(node.attributes.items())) if node else ()
+        return self.newest_boot(remote.id), attributes
 
     def is_absent(self, remote: int) -> bool:
         """Return whether the remote node *remote* is lost and has not responded since.

@@ -226,9 +226,11 @@ class EventHistory:
         self._keys[event.key] = None
         event = self._merge_repetition(self._track_downtime(replace(event, number=self.count)))
         self._store(event)
+
         for table, limit in ((self._keys, KEYS_MAX), (self.down, DOWN_MAX)):
             while len(table) > limit:
                 del table[next(iter(table))]
+
         quota = _quota_index(event)
         while self._quota_bytes[quota] > QUOTA_BYTES:
             oldest = self.events[next(iter(self._keys_by_quota[quota]))]
@@ -311,9 +313,14 @@ class EventHistory:
                 break
             if event.repeats(earlier):
                 repetitions.append(earlier)
-        if not repetitions or (len(repetitions) < REPEATS_MAX and repetitions[0].times == 1):
+        if not repetitions:
             return event
+
         last = repetitions[0]
+        is_already_merged = last.times != 1
+        if len(repetitions) < REPEATS_MAX and not is_already_merged:
+            return event
+
         self._delete(last.key)
         return replace(event, times=last.times + 1, first_ms=last.first_ms or last.at_ms)
 

@@ -152,8 +152,8 @@ class NodeHistory:
             earlier = self.stops.pop(record.resource, None)
             others = (stored for stored in slots.values() if stored != earlier)
             is_stopping = record.status == PENDING and record.task == "stop"
-            # A stop that the node began itself has the transition -1.
-            if is_stopping and (record.transition < 0 or not _may_run(others)):
+            is_own_stop = record.transition < 0  # -1 marks a stop that the node began itself
+            if is_stopping and (is_own_stop or not _may_run(others)):
                 self.stops[record.resource] = record
 
             has_left = record.task == "migrate_to" and not failed(record)
@@ -368,6 +368,7 @@ class NodeHistory:
 
     def records(self) -> tuple[OpRecord, ...]:
         """Return every record, so that `NodeHistory(records)` equals this history."""
+        # A failure that is stored in both its own slot and the last-failure slot is listed once.
         return tuple(
             record
             for _, slots in sorted(self._slots.items())
@@ -447,11 +448,13 @@ def _to_local_clock(status: NodeStatus, known: NodeStatusTable | None, wall_s: i
             (name, old[name] if _is_known_failure(name, counts, old) else value)
             for name, value in attributes
         )
+
     records = tuple(_shifted_record(record, ahead_s, wall_s) for record in status.records)
     if known is not None:
         records = tuple(
             known.history.with_timestamp(record, record.changed_s) for record in records
         )
+
     lost = status.lost
     if ahead_s:
         lost = tuple(
@@ -858,9 +861,9 @@ class NodeTable:
             unprobed = node_state.history.pop_unprobed()
             count = node_state.history.count()
             node_state.restore_earlier_records()
-            self.has_unshared_records |= node_state.history.count() > count or bool(
-                node_state.history.locked()
-            )
+            has_restored_records = node_state.history.count() > count
+            if has_restored_records or node_state.history.locked():
+                self.has_unshared_records = True
 
             for record in unprobed:
                 # Unless the node left cleanly, what it had not probed may be running there.

@@ -144,7 +144,8 @@ class Takeover:
         """Return whether no wait would be long enough if the online *node* were lost now."""
         if self._current_rules is None:
             return False
-        stops = watchdog_of(node_state)[1] or self._current_rules.stops_on(node)
+        _, resets_without_quorum = watchdog_of(node_state)
+        stops = resets_without_quorum or self._current_rules.stops_on(node)
         return self._current_rules.takeover == "never" or not stops
 
     def stop_ms(self, node: int, node_state: NodeStatusTable | None) -> int:
@@ -176,12 +177,11 @@ def watchdog_wait_ms(
     the reset might come later than assumed, so the result is None.
     """
     watchdog_ms, resets_without_quorum = watchdog_of(node_state)
-    if (
-        not wanted_ms
-        or not watchdog_ms
-        or not resets_without_quorum
-        or 0 < wanted_ms <= watchdog_ms
-    ):
+    if not wanted_ms or not watchdog_ms or not resets_without_quorum:
+        return None
+
+    is_wanted_too_short = 0 < wanted_ms <= watchdog_ms
+    if is_wanted_too_short:
         return None
     return _add_drift_margin(keep_ms + max(wanted_ms, 2 * watchdog_ms))
 

@@ -167,15 +167,16 @@ def recovery_of(
         wait_ms = wait.wait_ms if wait is not None else None
         if wait_ms and node_state is None:  # the DC first gives it time to come online
             wait_ms += cluster_state.options.dc_deadtime_ms
-        recovery[str(node.name)] = {
+
+        name = str(node.name)
+        uses_devices = devices.enabled and bool(devices.devices)
+        is_uncovered = uses_devices and not (devices.watchdog_ms(name) or covering(name, devices))
+        recovery[name] = {
             "left_running": node_state.left_running if node_state is not None else [],
             "power": reported_power(cluster_state, node.id),
             "takeover_s": (wait_ms + 999) // 1000 if wait_ms else None,
             "takeover_why": wait.why if wait is not None else "",
-            "uncovered": devices.enabled
-            and bool(devices.devices)
-            and not devices.watchdog_ms(str(node.name))
-            and not covering(str(node.name), devices),
+            "uncovered": is_uncovered,
         }
     return recovery
 

@@ -41,6 +41,8 @@ INTERVAL_MS: Final = 3_600_000
 """Interval in ms of the search for all services."""
 RECHECK_MS: Final = 15_000
 """Interval in ms at which systemd units and known extra copies are probed again."""
+INCOMPLETE_RETRY_MS: Final = 40 * RECHECK_MS
+"""Delay in ms until a search for all services is repeated, if it was incomplete."""
 UNIT_PROBE_MS: Final = 100
 """Least time in ms between searches, per unit and node. It limits a large cluster's load."""
 VIP_INTERVAL_MS: Final = 30_000
@@ -290,7 +292,7 @@ class CopySearch(MemberPart):
             text = f"the check for duplicate service instances is incomplete: {reason}"
             effects.append(Note("node", text, Priority.INFO))
         if search.only is None:
-            self._full_search_ms = now.ms + (40 * RECHECK_MS if reason else INTERVAL_MS)
+            self._full_search_ms = now.ms + (INCOMPLETE_RETRY_MS if reason else INTERVAL_MS)
         report = CopySearchReply(
             incomplete=reason, extra_copies=extra_copies_of(self._cluster_state)
         )

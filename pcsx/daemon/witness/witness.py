@@ -159,11 +159,11 @@ class WitnessServer:
         effects: list[WitnessEffect] = [SendStream(stream, reply) for reply in replies]
         if client.channel.failure:
             return [*effects, *self._close(stream)]
+
         refusal = self._refusal(client) if client.channel.open else ""
         if payload is None:
-            return (
-                [*effects, TrustStream(stream)] if client.channel.open and not refusal else effects
-            )
+            is_authenticated = client.channel.open and not refusal
+            return [*effects, TrustStream(stream)] if is_authenticated else effects
         if refusal:
             return [*effects, *self._send(stream, {"error": refusal}), *self._close(stream)]
         if payload.startswith(b"{"):  # requests are JSON, and Raft messages are binary
@@ -318,6 +318,8 @@ class WitnessServer:
             return []
         voter.witness.configure(config, natural(message["index"]))
         effects = self._reply_when_stored(client.cluster, [])
+
+        # Disconnect the nodes whose keys are no longer in the configuration.
         keys = {key for node in voter.witness.state.config.nodes for key in node.keys}
         for stream, other in list(self._clients.items()):
             channel = other.channel if other.cluster == client.cluster else None

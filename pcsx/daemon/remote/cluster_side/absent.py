@@ -149,8 +149,9 @@ class AbsentRemotes:
                 return None
             return {"ask": "deadlines", "deadlines": self._deadlines(remote.id, now)}
         pause_ms = duration_ms_of(state.implied[remote.name].params.get("reconnect_interval"))
-        # The difference is negative if the clock was set back, which must not prolong the pause.
-        if 0 <= now.wall_s - state.node_table.nodes[remote.id].since_s < pause_ms // 1000:
+        # A negative time means that the clock was set back, which must not prolong the pause.
+        absent_s = now.wall_s - state.node_table.nodes[remote.id].since_s
+        if 0 <= absent_s < pause_ms // 1000:
             return None
         return {"ask": "present", "over": state.ledger.boots.over.get(remote.id, 0)}
 
@@ -162,12 +163,15 @@ class AbsentRemotes:
         return effects
 
     def _retry_releases(self, now: Now) -> list[ConnectionEffect]:
+        # Keep a release while its call is open. Otherwise drop it once it has expired, or its
+        # machine has been added again.
         self._releases = [
             pending
             for pending in self._releases
             if pending.stream
             or (now.ms < pending.until_ms and not self._is_added_again(pending.remote))
         ]
+
         effects: list[ConnectionEffect] = []
         if self._release_retry_ms <= now.ms:
             self._release_retry_ms = now.ms + RELEASE_RETRY_MS

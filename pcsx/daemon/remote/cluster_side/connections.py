@@ -360,14 +360,11 @@ class Connections:
 
         if limit_ms is not None and silent_ms >= limit_ms:
             return self._declare_lost(connection, now)
-        if (
-            connection.child
-            and connection.machine
-            and silent_ms >= START_MS
-            and self._is_machine_stopped(connection.machine)
-        ):
+        is_waiting_for_machine = connection.child and connection.machine and silent_ms >= START_MS
+        if is_waiting_for_machine and self._is_machine_stopped(connection.machine):
             connection.dialer.fault = f"{connection.machine} is not running"
             return self._declare_lost(connection, now)
+        # The log records as ended the boot that this connection has reached.
         if connection.boot.counter and last_ended_boot >= connection.boot.counter:
             return self._declare_lost(connection, now)
 
@@ -428,10 +425,12 @@ class Connections:
         default_ms = connection.start_ms if connection.child else established_ms
 
         id = connection.remote.id
+        # A daemon that was allowed to exit has left its resources running.
         if connection.has_exited and (
             not self._cluster_state.fencing or self._is_in_maintenance(connection)
         ):
             return None
+        # In these cases, no wait is needed for the node to stop its own resources.
         if (
             self._cluster_state.fencing
             or connection.is_guest

@@ -162,6 +162,7 @@ class MemberRemotes(MemberPart):
             if killed is None:
                 killed = self.containers.kill(effect.child)
             return self._apply_effects(killed, now) if killed is not None else None
+
         order = self._local.executor.order_of(effect.child)
         if order is None:
             return None

@@ -626,6 +626,8 @@ class RemoteNode:
 
         stop = self._stop_all_event("this daemon is exiting")
         rules = self.rules
+
+        # With fencing, the resources that are left alone keep running; in maintenance, all do.
         spared_resources = frozenset(
             (*self.local.history.resources, *(order.resource for order in stop.unprobed))
         )
@@ -660,6 +662,9 @@ class RemoteNode:
         if self._after_stop is not None:
             return []
 
+        # The cluster also ends the boot of a node that it has drained, which is routine.
+        status = EXIT_RESTART if self.local.history.active else EXIT_RESTART_AT_ONCE
+
         def then(failed: tuple[str, ...]) -> list[Effect]:
             if failed:
                 return [
@@ -667,8 +672,6 @@ class RemoteNode:
                 ]
             return [ExitDaemon(status)]
 
-        # The cluster also ends the boot of a node that it has drained, which is routine.
-        status = EXIT_RESTART if self.local.history.active else EXIT_RESTART_AT_ONCE
         text = "the cluster has recorded this node as down; stopping all resources"
         note = Note("remote", text, Priority.WARNING)
         return [note, *self._stop_all("the cluster has recorded this node as down", then, now)]
