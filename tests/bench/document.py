@@ -35,7 +35,7 @@ LINES = (
 
 
 def document(count: int) -> bytes:
-    """Return *count* addresses, each after the other and with a wish of its own."""
+    """Return *count* addresses, each after the other and with a location of its own."""
     primitives = "".join(
         f'<primitive id="r{n}" class="ocf" provider="heartbeat" type="IPaddr2">'
         f'<instance_attributes id="r{n}-i"><nvpair id="r{n}-i-ip" name="ip" '

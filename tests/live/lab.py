@@ -8,7 +8,7 @@ kernel ends everything in it at once, and takes its network away.
     with Lab(3) as lab:
         lab.power_on()
         lab["n1"].run("ip addr")            # a command inside
-        lab["n1"].cut_link()                # and .mend_link(), lab.partition(...), lab.loss(20)
+        lab["n1"].cut_link()  # and .reconnect_link(), lab.partition(...), lab.loss(20)
         probe = lab.probe("10.79.0.200")    # ICMP and ARP, every 10 ms, from outside
         lab["n1"].power_off()
 
@@ -233,7 +233,7 @@ class Machine:
         sh(["ip", "-n", self.lab.switch, "link", "set", f"p{self.number}", "down"])
         return time.time()
 
-    def mend_link(self) -> float:
+    def reconnect_link(self) -> float:
         """Put its cable back in; return when."""
         sh(["ip", "-n", self.lab.switch, "link", "set", f"p{self.number}", "up"])
         return time.time()

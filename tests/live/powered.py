@@ -18,7 +18,7 @@ AGENTS: Final = {
 
 
 class Powered(Cluster):
-    """A cluster whose machines have BMCs; each starts again by itself when it is switched on."""
+    """A cluster whose machines have BMCs; each boots automatically when it is switched on."""
 
     bmcs: dict[str, Bmc]
 

@@ -46,7 +46,7 @@ def test_a_cluster_that_lost_all_power_forms_again(
     figure(setting, "formed again, from the start of all daemons", cluster.form_again())
     cluster.settle()
     assert cluster.where("vip") == [cluster.holder().name]
-    assert cluster.lab.power_log == [], "who comes back by itself is not fenced"
+    assert cluster.lab.power_log == [], "a node that rejoins is not fenced"
 
 
 def test_the_loss_of_the_active_node_is_recovered(

@@ -38,7 +38,7 @@ def whole(cluster: Powered) -> Iterator[None]:
         if not machine.is_on:
             machine.power_on()
             cluster.start(machine)
-        machine.mend_link()
+        machine.reconnect_link()
     cluster.wait_online(3)
     cluster.settle()
 

@@ -96,11 +96,11 @@ class Clients:
         patch = diff(cib, cib.edited(lambda tree: set_property(tree, key, new)))
         version = cib.version
         base = (version.admin_epoch, version.epoch, version.num_updates)
-        wish = Commit(base, cib.digest, patch.to_bytes().decode(), "test", f"c-{new}", 1)
+        commit = Commit(base, cib.digest, patch.to_bytes().decode(), "test", f"c-{new}", 1)
         began = time.monotonic()
         ended = None
         try:
-            client.call(wish)
+            client.call(commit)
             ended = time.monotonic()
         except PcsxError as error:
             if error.code in UNDONE:
@@ -138,13 +138,13 @@ def kill_dc(cluster: Cluster) -> None:
     victim = cluster.lab[dc] if dc else cluster.lab.machines[0]
     signal_daemons(victim, signal.SIGKILL)
     time.sleep(1)
-    # A machine that is fenced already boots again by itself.
+    # A machine that is fenced already reboots automatically.
     if victim.is_on and not any("pcsx daemon" in line for line in victim.processes().values()):
         start_again(cluster, victim)
 
 
 def cut_dc(cluster: Cluster) -> None:
-    """Part the DC from the others, though its client still reaches it, and mend that."""
+    """Partition the DC from the other nodes but not from its client, and then heal that."""
     dc = cluster.raw_status().get("cluster", {}).get("dc")
     one = cluster.lab[dc] if dc else cluster.lab.machines[0]
     cluster.lab.partition([one], [each for each in cluster.lab.machines if each is not one])

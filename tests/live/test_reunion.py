@@ -35,7 +35,7 @@ def test_copy_that_kept_its_link_stays_and_announces_an_address_of_ipaddr2():
         first.cut_link()
         until(lambda: len(holders(lab)) == 2, 60, "both nodes have the address")
         until(lambda: "vip start ok" in log.read_text(), 60, "start")
-        first.mend_link()
+        first.reconnect_link()
         until(lambda: holders(lab) == [second], 90, "only the serving copy is left")
         cluster.wait_online(2)
 

@@ -155,7 +155,7 @@ def test_a_node_whose_state_is_another_than_was_decided_takes_the_leaders(three:
     three.pcsx("property set comment-after=1 --force")
     until(lambda: "does not match the replicated log" in log_of(victim)[size:], 30, "it notices")
     digests = [lambda m=machine: m.run(f"{PCSX} cluster cib").out for machine in three.lab.machines]
-    until(lambda: len({CONFIGURATION.search(d())[0] for d in digests}) == 1, 30, "it is mended")
+    until(lambda: len({CONFIGURATION.search(d())[0] for d in digests}) == 1, 30, "it is repaired")
     assert "spoilt" not in digests[0]()
     at_rest(three)
     assert three.holder() is where or victim is where

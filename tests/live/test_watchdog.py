@@ -27,12 +27,12 @@ TIMEOUT_S = 6
 PIPE = "/etc/pcsx/watchdog"
 
 
-class Dog:
+class FakeWatchdog:
     """The watchdog of a machine: a pipe's reader that cuts the power when no byte comes in time."""
 
     def __init__(self, machine: Machine, pipe: str = PIPE) -> None:
         self.machine = machine
-        self.bitten: list[float] = []
+        self.resets: list[float] = []
         self._pipe = machine.place / f"root{pipe}"
         self._pipe.parent.mkdir(parents=True, exist_ok=True)
         os.mkfifo(self._pipe)
@@ -54,7 +54,7 @@ class Dog:
                 petted = None
             elif petted is not None and time.time() - petted > TIMEOUT_S:
                 petted = None
-                self.bitten.append(self.machine.power_off())
+                self.resets.append(self.machine.power_off())
         os.close(pipe)
 
     def stop(self) -> None:
@@ -64,7 +64,7 @@ class Dog:
 
 
 @pytest.fixture
-def made() -> Iterator[tuple[Cluster, dict[str, Dog]]]:
+def guarded() -> Iterator[tuple[Cluster, dict[str, FakeWatchdog]]]:
     with Lab(3) as lab:
         lab.environment["PCSX_TEST_WATCHDOG"] = "1"
         cluster = Cluster(lab)
@@ -72,22 +72,22 @@ def made() -> Iterator[tuple[Cluster, dict[str, Dog]]]:
             text = (machine.place / "root/etc/pcsx/pcsx.toml").read_text()
             text += f'watchdog = "{PIPE}"\nwatchdog_timeout = {TIMEOUT_S}\n'
             machine.put("/etc/pcsx/pcsx.toml", text.encode())
-        dogs = {machine.name: Dog(machine) for machine in lab.machines}
+        devices = {machine.name: FakeWatchdog(machine) for machine in lab.machines}
         try:
             cluster.form()
             cluster.pcsx("property set stonith-watchdog-timeout=-1")
             cluster.web()
-            yield cluster, dogs
+            yield cluster, devices
         finally:
-            for dog in dogs.values():
-                dog.stop()
+            for device in devices.values():
+                device.stop()
 
 
 @pytest.mark.gate
 def test_a_machine_that_is_cut_off_is_ended_by_its_watchdog_and_then_replaced(
-    made: tuple[Cluster, dict[str, Dog]], figure: Callable[..., None]
+    guarded: tuple[Cluster, dict[str, FakeWatchdog]], figure: Callable[..., None]
 ):
-    cluster, dogs = made
+    cluster, devices = guarded
     shown = cluster.pcsx("status --full").out
     assert shown.count(f"watchdog {TIMEOUT_S} s, resets on loss of quorum") == 3, shown
     victim = cluster.holder()
@@ -95,42 +95,44 @@ def test_a_machine_that_is_cut_off_is_ended_by_its_watchdog_and_then_replaced(
     cut = victim.cut_link()
     others = [machine for machine in cluster.lab.machines if machine is not victim]
     taken = until(lambda: any(m.holds(SERVICE) for m in others), 60, "the address elsewhere", 0.01)
-    (bitten,) = dogs[victim.name].bitten
+    (reset_at,) = devices[victim.name].resets
     seen = probe.stop()
-    assert bitten < taken and seen.doubled == []
-    figure("cable cut, watchdogs only", "reset by its watchdog", bitten - cut)
+    assert reset_at < taken and seen.doubled == []
+    figure("cable cut, watchdogs only", "reset by its watchdog", reset_at - cut)
     figure("cable cut, watchdogs only", "address taken over", taken - cut)
     output = json.loads(cluster.pcsx(f"stonith history show {victim.name} --json", others[0]).out)
     assert (output["data"][0]["verdict"], output["data"][0]["device"]) == ("done", "watchdog")
 
     second = cluster.dc()
     os.kill(brain_of(second), 19)
-    until(lambda: dogs[second.name].bitten, 20, "a hung brain is ended by the watchdog")
+    until(lambda: devices[second.name].resets, 20, "a hung brain is ended by the watchdog")
 
 
 def test_a_daemon_that_is_back_in_time_or_leaves_in_good_order_ends_no_machine(
-    made: tuple[Cluster, dict[str, Dog]],
+    guarded: tuple[Cluster, dict[str, FakeWatchdog]],
 ):
-    cluster, dogs = made
+    cluster, devices = guarded
     leaver = next(m for m in cluster.lab.machines if m not in (cluster.holder(), cluster.dc()))
     subprocess.run(["kill", "-9", str(brain_of(leaver))], check=True)
     time.sleep(2 * TIMEOUT_S)
     cluster.wait_online(3)
     cluster.settle()
-    assert not any(dog.bitten for dog in dogs.values())
+    assert not any(device.resets for device in devices.values())
     cluster.pcsx("cluster stop", leaver)
     time.sleep(2 * TIMEOUT_S)
-    assert leaver.is_on and not any(dog.bitten for dog in dogs.values())
+    assert leaver.is_on and not any(device.resets for device in devices.values())
 
 
-def test_watchdog_test_drains_the_node_and_times_its_reset(made: tuple[Cluster, dict[str, Dog]]):
-    cluster, dogs = made
+def test_watchdog_test_drains_the_node_and_times_its_reset(
+    guarded: tuple[Cluster, dict[str, FakeWatchdog]],
+):
+    cluster, devices = guarded
     victim = cluster.holder()
     other = next(machine for machine in cluster.lab.machines if machine is not victim)
 
     with ThreadPoolExecutor() as pool:
         command = pool.submit(cluster.pcsx, f"stonith watchdog test {victim.name} --json", other)
-        until(lambda: dogs[victim.name].bitten or command.done(), 120, "the reset")
+        until(lambda: devices[victim.name].resets or command.done(), 120, "the reset")
         assert cluster.holder() is not victim
 
         until(lambda: "fired after" in cluster.pcsx("stonith watchdog", other).out, 60, "a result")
@@ -149,12 +151,12 @@ def test_setup_finds_and_arms_all_watchdogs_or_creates_no_cluster():
         lab.environment["PCSX_TEST_WATCHDOG"] = root
         cluster = Cluster(lab)
         first = lab.machines[0]
-        dogs = []
+        devices = []
 
         def add_watchdog(machine: Machine) -> None:
             machine.put(f"{root}/sys/class/watchdog/watchdog0/identity", b"i6300ESB timer")
-            dogs.append(Dog(machine, f"{root}/dev/watchdog0"))
-            stack.callback(dogs[-1].stop)
+            devices.append(FakeWatchdog(machine, f"{root}/dev/watchdog0"))
+            stack.callback(devices[-1].stop)
 
         lab.power_on()
         for machine in lab.machines:
@@ -173,4 +175,4 @@ def test_setup_finds_and_arms_all_watchdogs_or_creates_no_cluster():
         cluster.pcsx("stonith watchdog disable")
         time.sleep(TIMEOUT_S + 2)
         assert cluster.pcsx("stonith watchdog status").out.count("has not armed") == 3
-        assert not any(dog.bitten for dog in dogs)
+        assert not any(device.resets for device in devices)

@@ -28,7 +28,7 @@ DISABLE: Final = """
 cd /etc/systemd/system
 rm -f timers.target.wants/* multi-user.target.wants/*.service
 """
-"""No service starts by itself: services belong to the cluster, and timers take time."""
+"""No service starts automatically: services belong to the cluster, and timers take time."""
 
 INSTALL: Final = """
 mount -t proc -o ro proc "$root/proc"

@@ -152,7 +152,7 @@ def test_pgsql_loses_no_row_and_its_former_primaries_come_back_by_the_page(
             writer.wait_for_a_row()
             figure("pgsql", "no write after a power cut", writer.longest_gap_s(began))
         status = partial(services.run, "pcsx status || :", database.primary())
-        until(lambda: "might have diverged" in status(), PATIENCE_S, "status has the cure")
+        until(lambda: "might have diverged" in status(), PATIENCE_S, "status shows the fix")
         services.run("rm /var/lib/pgsql/tmp/PGSQL.lock; pcsx resource cleanup db --wait", lost)
         until(lambda: "is not replicating" in status(), PATIENCE_S, "status warns of wrong rows")
         bring_back(lost)

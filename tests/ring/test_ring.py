@@ -126,9 +126,9 @@ def test_many_busy_machines_that_start_at_once_form_one_view_soon(profile: str) 
     def together() -> bool:
         return all(site.view and len(site.view.nodes) == 16 for site in world.lives())
 
-    assert world.run(10_000, together), world.story()
+    assert world.run(10_000, together), world.trace_tail()
     world.run(3000)
-    assert together(), world.story()
+    assert together(), world.trace_tail()
 
 
 def test_late_join_does_not_interrupt_a_forming_view() -> None:

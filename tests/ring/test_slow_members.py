@@ -48,7 +48,7 @@ def test_a_slow_member_keeps_its_place_when_a_node_joins(slow: int, kind, lag_ms
     )
     world.run(1000)
     seen = [site.view.nodes for site in world.lives()]
-    assert seen == [(1, 2), (1, 2)], world.story()
+    assert seen == [(1, 2), (1, 2)], world.trace_tail()
     world.slow = slow
     world.lag_ms = lag_ms
     world.start(3)
@@ -56,4 +56,4 @@ def test_a_slow_member_keeps_its_place_when_a_node_joins(slow: int, kind, lag_ms
     for _ in range(200):
         world.run(50)
         views |= {site.view.nodes for site in world.lives() if site.view and site.id != 3}
-    assert views == {(1, 2), (1, 2, 3)}, world.story()
+    assert views == {(1, 2), (1, 2, 3)}, world.trace_tail()

@@ -1,6 +1,6 @@
 """The invariant checkers catch variants of the protocol that are broken on purpose.
 
-Each law runs a schedule with the honest rule, which must hold, and with one of ring.md's broken
+Each test runs a schedule with the honest rule, which must hold, and with one of ring.md's broken
 variants, which the world's judge must catch: random walks are too weak for some of them.
 """
 

@@ -625,10 +625,10 @@ class World:
         before_ms = self.now_ms
         settled = self.run(within_ms, lambda: self.is_settled(*nodes))
         assert settled, "\n".join(
-            [f"not settled within {self.now_ms - before_ms} ms", *self.story()]
+            [f"not settled within {self.now_ms - before_ms} ms", *self.trace_tail()]
         )
 
-    def story(self, count: int = 60) -> list[str]:
+    def trace_tail(self, count: int = 60) -> list[str]:
         lines = [note for site in self.sites.values() for note in site.notes]
         lines.sort(key=lambda line: int(line.split()[0]))
         for site in self.lives():

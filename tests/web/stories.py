@@ -34,12 +34,14 @@ LOSS = [
     event(3100, "decision", "start", "n2", "note", id=6),
     event(6000, "node", "online", "n3"),
 ]
-"""The story of `FAILOVER`."""
+"""The history of `FAILOVER`."""
 
 
 def records_of(events, **more) -> ClusterRecords:
     """Return the records of a cluster in which *events* have happened."""
-    story = EventHistory()
-    story.apply(HistoryWritten(tuple(events), (), False))
-    facts = NO_HISTORY | {"is_kept": True, "began_ms": story.began_ms}
-    return ClusterRecords(tuple(map(event_json, story.events.values())), **{"facts": facts} | more)
+    history = EventHistory()
+    history.apply(HistoryWritten(tuple(events), (), False))
+    facts = NO_HISTORY | {"is_kept": True, "began_ms": history.began_ms}
+    return ClusterRecords(
+        tuple(map(event_json, history.events.values())), **{"facts": facts} | more
+    )

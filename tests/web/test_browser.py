@@ -80,7 +80,7 @@ async def watch(page: Browser, show: Show, link: str, place: Path) -> None:
     await page.until("document.querySelector('#head.good')")
     assert "web" in await page.text("[data-row=service].full")
     await page.until(f"failures.innerText.includes('{victim} is back')")
-    story = await page.text("#failures")
+    failures = await page.text("#failures")
     for text in (
         f"{victim} failed",
         f"service was running again on {survivor} after",
@@ -89,7 +89,7 @@ async def watch(page: Browser, show: Show, link: str, place: Path) -> None:
         f"service is running again on {survivor}",
         f"{victim} is back online",
     ):
-        assert text in story
+        assert text in failures
     await page.picture(place / "failover.png")
     await look_back(page, victim)
     await ask_why(page, victim)

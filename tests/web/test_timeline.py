@@ -48,10 +48,10 @@ def test_same_state_again_is_no_moment():
 
 
 def test_failure_of_a_node_is_told_from_silence_to_return():
-    (story,) = failures_of(LOSS)
-    assert story["title"] == "n3 failed"
-    assert story["text"] == "service was running again on n2 after 3.1 s."
-    assert [text for _, text in story["steps"]] == [
+    (incident,) = failures_of(LOSS)
+    assert incident["title"] == "n3 failed"
+    assert incident["text"] == "service was running again on n2 after 3.1 s."
+    assert [text for _, text in incident["steps"]] == [
         "n3 stops sending heartbeats",
         "n3 is declared lost",
         "n3 is being fenced",
@@ -59,18 +59,18 @@ def test_failure_of_a_node_is_told_from_silence_to_return():
         "service is running again on n2",
         "n3 is back online",
     ]
-    assert story["recovered"]
-    assert story["ended"]
-    lane = next(lane for lane in story["lanes"] if lane["node"] == "n3")
+    assert incident["recovered"]
+    assert incident["ended"]
+    lane = next(lane for lane in incident["lanes"] if lane["node"] == "n3")
     phases = [phase for _, phase in lane["phases"]]
     assert phases == ["online", "silent", "lost", "fencing", "off", "online"]
 
 
 def test_failure_is_open_while_its_service_is_down():
     down = next(seen for _, seen in SEEN if seen["headline"]["level"] == "critical")
-    (story,) = failures_of(LOSS[:4], down)
-    assert not story["recovered"]
-    assert story["text"] == "service is down."
+    (incident,) = failures_of(LOSS[:4], down)
+    assert not incident["recovered"]
+    assert incident["text"] == "service is down."
 
 
 def test_node_that_release_0_3_found_offline_is_lost_and_has_not_failed():
@@ -94,7 +94,7 @@ def test_lone_view_of_a_starting_daemon_is_not_a_failure():
 
 
 def test_service_that_fails_and_runs_again_is_reported():
-    (story,) = failures_of(
+    (incident,) = failures_of(
         [
             event(50, "failure", "monitor", "n1", "mail", **DIED),
             event(300, "decision", "stop", "n1", "mail"),
@@ -102,29 +102,31 @@ def test_service_that_fails_and_runs_again_is_reported():
             event(1500, "decision", "start", "n2", "mail"),
         ]
     )
-    assert (story["title"], story["text"]) == (
+    assert (incident["title"], incident["text"]) == (
         "mail failed",
         "mail was running again on n2 after 1.5 s.",
     )
-    assert story["steps"][1] == [600, "start of mail failed on n1: no disk"]
+    assert incident["steps"][1] == [600, "start of mail failed on n1: no disk"]
 
 
 def test_downtime_of_a_failed_move_includes_the_planned_stop():
-    (story,) = failures_of(
+    (incident,) = failures_of(
         [
             event(100, "decision", "stop", "n1", "mail"),
             event(1200, "failure", "start", "n2", "mail", result=(1, 0, 0), began_ms=BEGAN + 1100),
             event(1600, "decision", "start", "n3", "mail"),
         ]
     )
-    assert story["text"] == "mail was running again on n3 after 1.6 s."
+    assert incident["text"] == "mail was running again on n3 after 1.6 s."
 
 
 def test_fence_device_of_a_lost_node_is_not_counted_as_a_service():
     rows = [service("web", "n2"), service("power", "n2", agent="stonith:fence_test")]
     starts = [event(3100, "decision", "start", "n2", id, id=6) for id in ("web", "power")]
-    (story,) = failures_of([*loss("web", "power"), *starts], overview_of(state([node("n2")], rows)))
-    assert story["text"] == "web was running again on n2 after 3.1 s."
+    (incident,) = failures_of(
+        [*loss("web", "power"), *starts], overview_of(state([node("n2")], rows))
+    )
+    assert incident["text"] == "web was running again on n2 after 3.1 s."
 
 
 def test_failed_probe_is_listed_but_interrupts_nothing():
@@ -155,16 +157,16 @@ def test_service_that_ran_all_the_time_gets_no_outage_from_a_later_failure():
 
 def test_promotion_ends_the_outage_of_a_database():
     promoted = event(4000, "decision", "promote", "n1", "db", is_instance=True)
-    (story,) = failures_of([*loss("db promoted"), promoted])
-    assert story["text"] == "db was promoted on n1 after 4.0 s."
+    (incident,) = failures_of([*loss("db promoted"), promoted])
+    assert incident["text"] == "db was promoted on n1 after 4.0 s."
 
 
 def test_failover_of_hundreds_of_services_has_a_step_for_each_node():
     names = [f"s{number}" for number in range(326)]
     starts = [event(4000 + n, "decision", "start", f"n{n % 2}", id) for n, id in enumerate(names)]
     news = news_of(records_of([*loss(*names), *starts]))
-    (story,) = news["incidents"]
-    assert [text for _, text in story["steps"][4:]] == [
+    (incident,) = news["incidents"]
+    assert [text for _, text in incident["steps"][4:]] == [
         "163 services are running again on n0",
         "163 services are running again on n1",
     ]
@@ -270,9 +272,9 @@ def test_decision_of_a_moment_is_the_one_about_it_or_the_newest_before():
 
 
 def test_failure_from_before_the_page_was_opened_has_its_silence():
-    (story,) = news_of(records_of(LOSS), SEEN[-1:])["incidents"]
-    assert story["text"] == "service was running again on n2 after 3.1 s."
-    assert story["ended"]
+    (incident,) = news_of(records_of(LOSS), SEEN[-1:])["incidents"]
+    assert incident["text"] == "service was running again on n2 after 3.1 s."
+    assert incident["ended"]
 
 
 def test_fencing_that_somebody_asked_for_is_no_failure():

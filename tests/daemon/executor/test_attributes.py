@@ -109,13 +109,13 @@ def test_a_sum_is_made_of_what_is_there(text: str, current: str, value: str):
     )
 )
 def test_last_value_of_each_attribute_is_eventually_published(
-    story: list[tuple[int, str, str | None, int | None, int]],
+    updates: list[tuple[int, str, str | None, int | None, int]],
 ):
     attributes = Attributes()
     reported = {}
     wanted = {}
     ms = 0
-    for node, name, value, delay_ms, pause_ms in story:
+    for node, name, value, delay_ms, pause_ms in updates:
         wanted[node, name] = value or ""
         changes = attributes.step(Update(node, name, value, delay_ms), at(ms))
         ms += pause_ms

@@ -551,7 +551,7 @@ _tasks = st.sampled_from(
 
 @given(st.lists(st.tuples(_tasks, st.sampled_from("xyz"), st.sampled_from([0, 1, 7])), max_size=60))
 def test_whatever_is_ordered_every_order_is_answered_and_no_resource_does_two_things(
-    story: list[tuple[str, str, int]],
+    script: list[tuple[str, str, int]],
 ):
     rig = Rig(parallel=2)
     rig.executor.hard_limit = 2
@@ -585,7 +585,7 @@ def test_whatever_is_ordered_every_order_is_answered_and_no_resource_does_two_th
         rig.end(child, code)
         judge()
 
-    for word, name, code in story:
+    for word, name, code in script:
         if word == "end":
             if running:
                 end_one(code)

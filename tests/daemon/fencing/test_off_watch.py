@@ -34,7 +34,7 @@ class Slow(Watch):
             self.end(child=spawn.child, **answer)
         return len(asked)
 
-    def blow(self, action: str = "off") -> bool:
+    def fence_and_check_polling(self, action: str = "off") -> bool:
         """Fence the node; return whether the device is asked beside the agent."""
         self.lose(bmc=ON)
         self.fence(action=action, boot=5)
@@ -50,7 +50,7 @@ class Slow(Watch):
 
 def watched(action: str = "off") -> Slow:
     rig = Slow(pcmk_action_limit="2")
-    assert rig.blow(action)
+    assert rig.fence_and_check_polling(action)
     return rig
 
 
@@ -58,7 +58,7 @@ def test_device_that_answers_two_questions_at_once_is_asked_beside_its_agent():
     rig = Slow()
     assert rig.trial((CALL_MS, ON), (CALL_MS + 100, ON)) == 2
     assert rig.trial() == 0
-    assert rig.blow()
+    assert rig.fence_and_check_polling()
     rig.end(**OFF)
     assert rig.done == [FenceDone(7, True, "", "bmc", CALL_MS * 3 // 2)]
 
@@ -68,7 +68,7 @@ def test_device_that_serves_one_caller_is_left_to_its_agent(second: tuple[int, d
     rig = Slow()
     assert rig.trial((CALL_MS, ON), second) == 2
     assert rig.trial() == 0 and rig.fencer.power.faults == ()
-    assert not rig.blow()
+    assert not rig.fence_and_check_polling()
 
 
 @pytest.mark.parametrize(
@@ -77,7 +77,7 @@ def test_device_that_serves_one_caller_is_left_to_its_agent(second: tuple[int, d
 def test_no_second_call_where_it_is_useless_or_not_allowed(how: dict[str, Any]):
     rig = Slow(**how)
     assert rig.trial() == 0
-    assert not rig.blow()
+    assert not rig.fence_and_check_polling()
 
 
 def test_trial_ends_when_a_node_is_lost():

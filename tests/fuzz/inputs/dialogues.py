@@ -74,7 +74,7 @@ def of_cluster(chance: Random) -> Iterator[object]:
     cluster = with_remote(chance)
     token = cluster.ask(1, ClusterToken())
     cluster.until(lambda: token.done, 20_000)
-    wishes = (
+    requests = (
         (4, ClusterJoin(token.ok["token"], ("10.0.0.4",), 2000)),
         (1, RemoteAdd("n4", "10.0.0.4")),
         (3, Tool("attrd_updater", ("-n", "a", "-U", "1"))),
@@ -84,9 +84,9 @@ def of_cluster(chance: Random) -> Iterator[object]:
     )
     with spoiling(chance, chance.choice((0.1, 0.2, 0.4))) as spoiled:
         for _ in range(60):
-            id, wish = chance.choice(wishes)
+            id, request = chance.choice(requests)
             if cluster.machines[id].is_up:
-                cluster.ask(id, wish)
+                cluster.ask(id, request)
             cluster.run(chance.choice((20, 100, 700)))
             while spoiled:
                 yield spoiled.pop(0)

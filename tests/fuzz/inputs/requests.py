@@ -164,9 +164,9 @@ def changes(chance: Random) -> Iterator[object]:
             continue
         patch = spoiled_json(chance, patch) if chance.random() < 0.25 else patch
         base = (old.version.admin_epoch, old.version.epoch, old.version.num_updates)
-        wish = Commit(base, old.digest, patch, "edit", f"c{number}", 1, ("*",))
+        commit = Commit(base, old.digest, patch, "edit", f"c{number}", 1, ("*",))
         yield patch
-        send(cluster, chance, json.dumps(wish.to_json()))
+        send(cluster, chance, json.dumps(commit.to_json()))
         cluster.run(100)
     cluster.run(3000)
     check(list(cluster.calls.values()))

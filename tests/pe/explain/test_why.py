@@ -30,17 +30,17 @@ from tests.pe.small import (
 )
 
 
-def story(cib: Cib) -> CibExplanation:
+def explain_cib(cib: Cib) -> CibExplanation:
     return CibExplanation(cib, NOON, root=cli.root)
 
 
 def why(cib: Cib, name: str, on: str = "") -> str:
-    return "\n".join(story(cib).of_resource(name, on))
+    return "\n".join(explain_cib(cib).of_resource(name, on))
 
 
 def helps(cib: Cib, name: str) -> dict[str, bool | None]:
     """Return each command that is advised for *name*, and whether it helps on paper."""
-    explanation = story(cib)
+    explanation = explain_cib(cib)
     explanation.of_resource(name)
     return {each["command"] or each["aim"]: each["helps"] for each in explanation.data["advice"]}
 
@@ -57,7 +57,7 @@ def failed(name: str, text: str = "no such port") -> str:
 def test_resource_of_a_lost_node_waits_for_fencing_and_shows_its_outcome() -> None:
     cib = cluster(primitive("web"), lost="b", fencing=True, histories={"b": started("web")})
     assert "It is waiting for b to be fenced." in why(cib, "web")
-    explanation = story(cib)
+    explanation = explain_cib(cib)
     case = {"target": "b", "reason": "ipmi-b: off: cannot log in"}
     explanation.fencing = {"open": [case], "failed": [{**case, "times": 2}]}
     (line,) = [line for line in explanation.of_resource("web") if "It is waiting" in line]
@@ -462,7 +462,7 @@ def test_a_lost_node_is_fenced_for_a_reason() -> None:
     cib = cluster(
         primitive("web"), lost="b", fencing=True, histories={"b": started("web")}, nodes="a b c"
     )
-    explanation = story(cib)
+    explanation = explain_cib(cib)
     assert "b is fenced (reboot)" in explanation.of_node("b")[0]
     assert explanation.of_node("a") == ["a does not need to be fenced."]
 
@@ -494,9 +494,9 @@ from pcsx import cli
 from pcsx.cib.document import Cib
 from pcsx.shell.preview.explain import CibExplanation
 from tests.pe.small import NOON
-story = CibExplanation(Cib.from_bytes(sys.stdin.buffer.read()), NOON, root=cli.root)
-print("\\n".join(story.of_resource("web") + story.of_node("b")))
-print(story.transition.canonical().decode())
+explain_cib = CibExplanation(Cib.from_bytes(sys.stdin.buffer.read()), NOON, root=cli.root)
+print("\\n".join(explain_cib.of_resource("web") + explain_cib.of_node("b")))
+print(explain_cib.transition.canonical().decode())
 """
 
 
@@ -566,7 +566,7 @@ def test_member_of_a_group_names_the_nodes_that_could_take_over():
     cib = cluster(shop, nodes="a b c d", histories={"a": running}, constraints=ban)
     assert "only node" not in why(cib, "web")
     assert "Nodes that could take over: b, d." in why(cib, "web")
-    explanation = story(cib)
+    explanation = explain_cib(cib)
     explanation.start_faults = {("web", "b"): "line 3 is invalid", ("vip", "d"): "no eth1"}
     text = "\n".join(explanation.of_resource("web"))
     assert "No other node could take over." in text and "cannot start there (line 3" in text
@@ -574,7 +574,7 @@ def test_member_of_a_group_names_the_nodes_that_could_take_over():
 
 def test_node_without_power_gets_no_advice_of_cluster_start():
     ban = '<rsc_location id="l" rsc="web" node="a" score="-INFINITY"/>'
-    explanation = story(cluster(primitive("web"), constraints=ban, lost="b"))
+    explanation = explain_cib(cluster(primitive("web"), constraints=ban, lost="b"))
     assert "cluster start b" in "\n".join(explanation.of_resource("web"))
     explanation.silent = ["b"]
     text = "\n".join(explanation.of_resource("web"))

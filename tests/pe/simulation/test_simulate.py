@@ -36,8 +36,8 @@ def action(
 
 
 def lines_of(transition: Transition, *failures: str) -> list[str]:
-    story = carry_out(EMPTY, transition, wall=NOON, failures=failures)
-    return [line.text for line in story.lines]
+    simulation = carry_out(EMPTY, transition, wall=NOON, failures=failures)
+    return [line.text for line in simulation.lines]
 
 
 @needs_scheduler_cases
@@ -46,7 +46,7 @@ def test_the_expected_graphs_give_the_expected_executions(first: int) -> None:
     wrong = []
     for name in case_names()[first::4]:
         cib = Cib.from_bytes((SCHEDULER_CASES / "xml" / f"{name}.xml").read_bytes())
-        story = carry_out(cib, expected_graph(name), wall=NOON)
+        simulation = carry_out(cib, expected_graph(name), wall=NOON)
         summary = (SCHEDULER_CASES / "summary" / f"{name}.summary").read_text(encoding="utf-8")
         executed = summary.split("Executing Cluster Transition:")[1]
         wanted = [
@@ -54,8 +54,8 @@ def test_the_expected_graphs_give_the_expected_executions(first: int) -> None:
             for line in executed.split("Revised Cluster Status:")[0].splitlines()
             if line.startswith("  * ")
         ]
-        got = [f"* {' '.join(line.text.split())}" for line in story.lines]
-        if got != wanted or not story.complete:
+        got = [f"* {' '.join(line.text.split())}" for line in simulation.lines]
+        if got != wanted or not simulation.complete:
             wrong.append(name)
     assert wrong == []
 
@@ -74,8 +74,8 @@ def test_actions_that_wait_for_each_other_leave_the_transition_incomplete() -> N
 
 
 def test_a_probe_comes_out_as_planned_and_is_recorded_with_the_next_call() -> None:
-    story = carry_out(EMPTY, Transition((action(1, "monitor", rc=7),)), wall=NOON)
-    (entry,) = story.cib.tree.iterfind(".//lrm_rsc_op")
+    simulation = carry_out(EMPTY, Transition((action(1, "monitor", rc=7),)), wall=NOON)
+    (entry,) = simulation.cib.tree.iterfind(".//lrm_rsc_op")
     assert entry.get("id") == "vip_last_0"
     assert (entry.get("rc-code"), entry.get("call-id")) == ("7", "1")
     assert entry.get("op-digest") == "f2317cad3d54cec5d7d7aa7d0bf35cf8"
@@ -83,24 +83,24 @@ def test_a_probe_comes_out_as_planned_and_is_recorded_with_the_next_call() -> No
 
 def test_a_failure_skips_what_is_left_and_is_counted() -> None:
     transition = Transition((action(1, "start"), action(2, "monitor", 1, interval_ms=10_000)))
-    story = carry_out(EMPTY, transition, wall=NOON, failures=["VIP_start_0@a=5"])
-    assert [line.text for line in story.lines] == [
+    simulation = carry_out(EMPTY, transition, wall=NOON, failures=["VIP_start_0@a=5"])
+    assert [line.text for line in simulation.lines] == [
         "Resource action: vip             start on a",
         "Pretending action 1 failed with rc=5",
         "Injecting attribute fail-count-vip#start_0=INFINITY into /node_state '1'",
         f"Injecting attribute last-failure-vip#start_0={int(NOON.timestamp())}"
         " into /node_state '1'",
     ]
-    ids = [entry.get("id") for entry in story.cib.tree.iterfind(".//lrm_rsc_op")]
+    ids = [entry.get("id") for entry in simulation.cib.tree.iterfind(".//lrm_rsc_op")]
     assert ids == ["vip_last_failure_0", "vip_last_0"]
-    assert story.complete
+    assert simulation.complete
 
 
 def test_a_result_that_is_no_number_is_complained_about() -> None:
-    story = carry_out(
+    simulation = carry_out(
         EMPTY, Transition((action(1, "start"),)), wall=NOON, failures=["vip_start_0@a=x"]
     )
-    assert story.errors == (
+    assert simulation.errors == (
         "Invalid failed operation 'vip_start_0@a=x' (result code must be integer)",
     )
 
@@ -115,7 +115,7 @@ def test_a_fenced_node_is_down_without_history() -> None:
         node_id="1",
         meta=(("stonith_action", "reboot"),),
     )
-    story = carry_out(EMPTY, Transition((fence,)), wall=NOON)
-    (state,) = story.cib.tree.iterfind("status/node_state")
+    simulation = carry_out(EMPTY, Transition((fence,)), wall=NOON)
+    (state,) = simulation.cib.tree.iterfind("status/node_state")
     assert (state.get("crmd"), state.get("join"), len(state)) == ("offline", "down", 0)
-    assert story.lines[0].text == "Fencing a (reboot)"
+    assert simulation.lines[0].text == "Fencing a (reboot)"

@@ -108,7 +108,7 @@ def test_loss_of_a_fifth_of_packets_takes_no_node_down() -> None:
 
 
 def test_the_same_seed_gives_the_same_packets_and_frames() -> None:
-    def story() -> Any:
+    def run_once() -> Any:
         network = Network(ring_of(3), loss=0.1, seed=11, delay_ms=(0, 40))
         network.record = True
         network.run(4000)
@@ -116,7 +116,7 @@ def test_the_same_seed_gives_the_same_packets_and_frames() -> None:
         network.run(4000)
         return network.wire, network.sites[1].reported
 
-    assert story() == story()
+    assert run_once() == run_once()
 
 
 def test_a_quiet_cluster_sends_no_frames_to_the_brain() -> None:

@@ -463,7 +463,7 @@ def test_all_deliver_the_same_order_whoever_reads(seed: int) -> None:
 
 @pytest.mark.parametrize("seed", range(6))
 def test_messages_without_a_gap_are_handled_as_all_others(seed: int, monkeypatch) -> None:
-    def story():
+    def run_once():
         party = Party(loss=0.05 * (seed % 3), seed=seed, readers=_some)
         chance = Random(seed)
         for number in range(600):
@@ -474,6 +474,6 @@ def test_messages_without_a_gap_are_handled_as_all_others(seed: int, monkeypatch
         kept = [(order.have(), order.deadline_ms) for order in party.orders.values()]
         return party.sent, party.delivered, kept
 
-    short = story()
+    short = run_once()
     monkeypatch.setattr(MemberOrder, "on_agreed", MemberOrder.on_ordered)
-    assert story() == short
+    assert run_once() == short

@@ -180,7 +180,7 @@ def test_clear_takes_what_moved_the_resource_and_no_more(
     assert failing.ids("rsc_location") == left
 
 
-STORY = {
+FAILURE_RECORD = {
     "node": "n1", "resource": "db", "task": "start", "interval_ms": 0, "wall_s": 0, "rc": 1,
     "status": 2, "reason": "", "took_ms": 20_000, "timeout_ms": 20_000, "stdout": "a\x1b[2Jb\0",
     "stderr": "", "evidence": "12 sleep 60: sleeping", "traced": False,
@@ -199,15 +199,15 @@ FAILED = {
 
 def test_what_is_on_record_and_no_more_kept_is_reported_beside_what_is_known():
     known = {**FAILED, "resource": "db", "task": "start", "node": "n1"}
-    (found,) = trace.missing_records([FAILED, known], [STORY])
-    assert set(found) == set(STORY)
+    (found,) = trace.missing_records([FAILED, known], [FAILURE_RECORD])
+    assert set(found) == set(FAILURE_RECORD)
     text = "\n".join(trace.record_lines(found))
     assert "n2: web monitor every 10s: not running (7)\n  reason: gone\n" in text
     assert "daemon has restarted" in text
 
 
 def test_failure_details_mention_the_timeout_and_cannot_control_the_terminal():
-    lines = trace.record_lines(STORY)
+    lines = trace.record_lines(FAILURE_RECORD)
     assert lines[0].endswith("n1: db start: did not finish within 20 s")
     assert lines[1:] == [
         "  shortly before the timeout:",
@@ -230,7 +230,10 @@ class Json(Desk):
             return NO_HISTORY
         return {
             "node": request.node,
-            "stories": [STORY, {**STORY, "traced": True, "status": 0, "rc": 0, "task": "stop"}],
+            "stories": [
+                FAILURE_RECORD,
+                {**FAILURE_RECORD, "traced": True, "status": 0, "rc": 0, "task": "stop"},
+            ],
         }
 
     def print(self, text: str) -> None:

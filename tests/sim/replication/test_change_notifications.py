@@ -21,7 +21,7 @@ def revision_of(call):
 
 def test_nothing_is_reported_while_nothing_changes():
     cluster = start_cluster()
-    cluster.run(1500)  # the story of the start is committed
+    cluster.run(1500)  # the history of the start is committed
     known = revision_of(asked(cluster))
     call = asked(cluster, known, 20_000)
     cluster.run(19_000)
