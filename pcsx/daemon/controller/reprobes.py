@@ -107,10 +107,21 @@ class Reprobes:
             self._done.clear()
             self._ordered.clear()
             return False
-        if self._due and self._is_complete_plan and not has_reprobes(transition):
+
+        if self._due and self._is_complete_plan and not self._has_probes_left(transition):
             self._unverified -= self._due
             self._due.clear()
         return True
+
+    def _has_probes_left(self, transition: Transition) -> bool:
+        """Return whether *transition* has reprobes, or skips them on a node that it fences.
+
+        If a cleanup spares that node, its history would go on showing a service that was stopped
+        by hand, and the service would never be started.
+        """
+        state = self._cluster_state
+        fenced = {state.id_of(a.node or "") for a in transition.actions if a.task == "stonith"}
+        return has_reprobes(transition) or not fenced.isdisjoint(self._present_nodes())
 
     def begin(self, transition: Transition, term: int, number: int) -> None:
         """Record the probes of *transition*, which begins with this *term* and *number*."""

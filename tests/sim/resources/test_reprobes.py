@@ -31,6 +31,28 @@ def test_service_moved_by_hand_is_found_without_restart_or_failure(monkeypatch, 
     site.cluster.until(lambda: site.cluster.active("vip") == [target], 10_000)
 
 
+def test_node_that_is_spared_its_fencing_is_probed_afterwards(monkeypatch):
+    site = Site(monkeypatch)
+    cluster = site.cluster
+    host = site.host("vip")
+    site.edit(lambda tree: prefer(tree, "db", host.name))
+    site.edit(lambda tree: set_meta(tree, "primitive", "db", "is-managed", "false"))
+    del host.services["db"]
+
+    # The maintenance ends while the cluster tries in vain to fence the node.
+    cluster.switch.dead.add(host.id)
+    site.exits["stop", "web", host.name] = 1
+    del host.services["vip"]
+    cluster.until(lambda: f"fencing of {host.name} failed" in cluster.tail(), 60_000)
+    site.edit(lambda tree: set_meta(tree, "primitive", "db", "is-managed", "true"), settle=False)
+    cluster.run(10_000)
+
+    site.exits.clear()
+    cluster.ask(host.id, Cleanup())
+    cluster.until(lambda: bool(cluster.active("db")), 30_000)
+    assert not cluster.judge.fencings
+
+
 def test_start_waits_for_the_probes(monkeypatch):
     site = Site(monkeypatch)
     site.edit(lambda tree: set_meta(tree, "primitive", "db", "target-role", "Stopped"))
