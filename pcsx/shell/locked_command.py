@@ -109,6 +109,7 @@ def _supervise(
             return "interrupted"
         # The command has exited, and no background job is left in our session.
         if status is not None and os.getsid(0) not in _descendants().values():
+            # A negative status is a signal, which shells report as 128 plus its number.
             return f"status {status if status >= 0 else 128 - status}"
         if is_lost(_POLL_S):
             _terminate_all(is_lost)
@@ -149,7 +150,7 @@ def _descendants() -> dict[int, int]:
             if state != b"Z":
                 sessions[pid] = int(session)
     process_tree = [os.getpid()]
-    for pid in process_tree:
+    for pid in process_tree:  # it grows by the children of each process
         process_tree += children.pop(pid, ())
     return {pid: sessions[pid] for pid in process_tree[1:] if pid in sessions}
 

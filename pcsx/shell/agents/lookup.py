@@ -199,15 +199,15 @@ class Agents:
         if self._run.is_read_only and (self._run.file or self.installed.has(name)):
             text = f"the parameters of {name} were not checked, because no agent is run"
             return Finding.warning("not-checked", str(name), text)
-        load_errors = self.load_errors.get(str(name), "it is not installed on this node")
+        reason = self.load_errors.get(str(name), "it is not installed on this node")
         hint = self._package_hint(name) or self.near(str(name))
         if is_systemd_target(name):
-            load_errors = TARGET_REFUSED
+            reason = TARGET_REFUSED
             hint = "Create a group with one resource for each of the target's services."
         return Finding.error(
             "agent-not-installed",
             str(name),
-            f"Agent '{name}' is not installed or does not provide valid metadata: {load_errors}",
+            f"Agent '{name}' is not installed or does not provide valid metadata: {reason}",
             hint=hint,
             force="agent-not-installed",
         )

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from contextlib import suppress
 from typing import Final
 
@@ -19,7 +19,6 @@ from pcsx.readiness.reports import (
     EXCUSED,
     INVALID,
     LATE,
-    UNCHECKED,
     absent_files,
     collect_remarks,
     is_fatal_start,
@@ -50,12 +49,8 @@ def check_starts(new: Cib, resources: Collection[str]) -> Precheck:
 
     unchecked = {(id, node): why for node, why in unanswered.items() for id in ids}
     for id in ids:
-        severities = {node: report["severities"].get(id) for node, report in reports.items()}
-        # A standby often excuses a failed check. That matters only if no node does better.
-        doubtful = {LATE, EXCUSED} if {*severities.values()} <= {LATE, EXCUSED} else {LATE}
-        for node, severity in severities.items():
-            if severity in doubtful and id in reports[node][UNCHECKED]:
-                unchecked[id, node] = reports[node][UNCHECKED][id]
+        for node, why in _inconclusive_checks(reports, id).items():
+            unchecked[id, node] = why
 
     # One warning for each reason, however many resources and nodes it affects.
     for why in sorted(set(unchecked.values())):
@@ -65,6 +60,23 @@ def check_starts(new: Cib, resources: Collection[str]) -> Precheck:
         text = f"{listed(names)} could not be checked on {listed(nodes)} beforehand ({why})"
         warnings.append(Finding.warning("not-checked", nodes[0], text))
     return Precheck(faults, frozenset(fatal), unanswered, warnings, frozenset(unchecked))
+
+
+def _inconclusive_checks(reports: Mapping[str, StartReport], id: str) -> dict[str, str]:
+    """Return the nodes that answered but could not check the resource *id*, each with the reason.
+
+    A check that timed out (`LATE`) always counts. A failure that a stopped dependency might explain
+    (`EXCUSED`) is common on a standby, so it counts only if no node has a conclusive result.
+    """
+    severities = {node: report["severities"].get(id) for node, report in reports.items()}
+    has_conclusive_result = any(severity not in (LATE, EXCUSED) for severity in severities.values())
+    counted_severities = (LATE,) if has_conclusive_result else (LATE, EXCUSED)
+
+    return {
+        node: report["unchecked"][id]
+        for node, report in reports.items()
+        if severities[node] in counted_severities and id in report["unchecked"]
+    }
 
 
 def collect_reports(

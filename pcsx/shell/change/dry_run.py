@@ -143,9 +143,11 @@ def is_done(run: Run, request: ask.Request) -> bool:
         case ask.ClusterRename(to):
             return bool(call(ask.NodeInfo())["cluster"] == to)
         case ask.NodeRename(node, to):
-            return {node, to} & set(call(ask.NodeInfo())["nodes"]) == {to}
+            names = call(ask.NodeInfo())["nodes"]
+            return to in names and (node == to or node not in names)
         case ask.LinkChange("add", addresses=addresses) if addresses:
             known = {node["name"]: node["addresses"] for node in call(ask.GetStatus())["nodes"]}
+            # A known address may have a port, which the request may omit.
             return all(
                 any(address in (entry, entry.rpartition(":")[0]) for entry in known.get(name, ()))
                 for name, address in addresses

@@ -93,11 +93,13 @@ def _delete_existing(
     """Delete those of the named objects that exist, when some of them do not."""
     # Find the repeated argument in the usage line, such as "ID..." in "TAG ID...".
     repeated = re.fullmatch(r"([A-Z ]*?) ?\[?[A-Z]+\]?\.\.\.", _usage_of_arguments(run))
-    remaining = run.arguments[len(repeated[1].split()) :] if repeated else []
+    fixed_count = len(repeated[1].split()) if repeated else len(run.arguments)
+    remaining = run.arguments[fixed_count:]
 
     # A trial may stop at its first unknown name, so repeat it without those.
     while (absent := {finding.subject for finding in errors}) & set(remaining):
-        if not (remaining := [word for word in remaining if word not in absent]):
+        remaining = [word for word in remaining if word not in absent]
+        if not remaining:
             break
         trial, trial_source = _make_trial_run(run, run.cib())
         trial.begin([word for word in trial.argv if word not in absent])
@@ -122,6 +124,7 @@ def _usage_of_arguments(run: Run) -> str:
 def _make_trial_run(run: Run, cib: Cib) -> tuple[Run, IdempotentSource]:
     """Return a copy of the invocation that works on *cib* in memory."""
     trial_source = IdempotentSource(run.source, cib)
+    # Drop --dry-run and --wait, which may be abbreviated.
     words = [word for word in run.argv if not word.startswith(("--dry", "--wai"))]
     trial = Run(words, source=trial_source)
     return trial, trial_source
@@ -147,20 +150,20 @@ def _compare_existing(
     for id in ids:
         # The trial may have generated another id for the object.
         if by_id(requested.tree, id) is not None:
-            name = id
+            trial_id = id
         else:
-            name = new_ids[0] if len(new_ids) == 1 else ""
+            trial_id = new_ids[0] if len(new_ids) == 1 else ""
         current = by_id(changed.tree, id)
-        desired = by_id(requested.tree, name)
+        desired = by_id(requested.tree, trial_id)
         if current is None or desired is None or current.tag != desired.tag:
             return Refused(errors)
 
         before = run.option("before")
         after = run.option("after")
         changed = placed_like(changed, requested, id, before=before, after=after)
-        requested = completed(changed, requested, id, name)
-        if not is_like(changed, requested, id, name):
-            changed = replaced(changed, requested, id, name)
+        requested = completed(changed, requested, id, trial_id)
+        if not is_like(changed, requested, id, trial_id):
+            changed = replaced(changed, requested, id, trial_id)
 
     if changed == present:
         _report_unchanged(run, errors)

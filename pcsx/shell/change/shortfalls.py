@@ -70,6 +70,7 @@ class Shortfalls:
         if self._wanted.only_warns or is_status_hidden:
             implied = [replace(finding, severity=Severity.WARNING) for finding in implied]
 
+        # Stuck migrations come first, then the explicit expectations, then everything else.
         return [
             *(finding for finding in implied if finding.subject in self._stuck_migrations),
             *(
@@ -106,15 +107,14 @@ class Shortfalls:
         """Expand *names* to primitives. A bundle without a primitive is returned itself."""
         primitives: list[str] = []
         pending = list(dict.fromkeys(names))
-        for name in pending:
+        for name in pending:  # it grows by the ids that constraints and tags refer to
             element = self._elements.get(name)
             if element is None:
                 if primitives_of(self._state_now, name):  # deleted, but active
                     primitives.append(name)
             elif element.tag in RESOURCES:
-                primitives += [
-                    str(primitive.get("id")) for primitive in element.iter("primitive")
-                ] or [name]
+                members = [str(primitive.get("id")) for primitive in element.iter("primitive")]
+                primitives += members or [name]
             else:
                 pending += [id for id in _references(element) if id not in pending]
         return list(dict.fromkeys(primitives))
@@ -199,9 +199,10 @@ class Shortfalls:
         if not nodes:
             return _error(id, "is not running on any node")
 
-        if not any(
+        is_reachable = any(
             node.online and not node.unclean for instance in instances for node in instance.active
-        ):
+        )
+        if not is_reachable:
             return _error(id, f"was running on {', '.join(nodes)}, which is no longer reachable")
         if any(
             (instance.target_role, instance.role) == (Role.UNPROMOTED, Role.PROMOTED)
@@ -214,10 +215,12 @@ class Shortfalls:
         active = [
             instance for instance in self._instances(id) if instance.active and instance.managed
         ]
-        return any(
+        is_promotion_wanted = any(
             instance.promotable and instance.target_role is not Role.UNPROMOTED
             for instance in active
-        ) and all(instance.role is not Role.PROMOTED for instance in active)
+        )
+        is_promoted = any(instance.role is Role.PROMOTED for instance in active)
+        return is_promotion_wanted and not is_promoted
 
     @cached_property
     def _stuck_migrations(self) -> dict[str, StatusMigration]:
@@ -248,7 +251,8 @@ class Shortfalls:
 
     def _newly_failed(self) -> list[str]:
         """Return the affected resources that failed while the cluster carried out the command."""
-        failed = {key[0] for key in _failures(self._state_now) - _failures(self._state_before)}
+        new_failures = _failures(self._state_now) - _failures(self._state_before)
+        failed = {id for id, _node, _transition_key in new_failures}
         return sorted(id for id in failed if self.scope is None or id in self.scope.resources)
 
     def _side_effects(self, checked: set[str]) -> Iterator[Finding]:
@@ -256,9 +260,8 @@ class Shortfalls:
         for id in self._newly_failed():
             if id in self._stuck_migrations:
                 continue
-            if nodes := active_nodes(
-                instance for instance in self._instances(id) if not instance.failed
-            ):
+            healthy = (instance for instance in self._instances(id) if not instance.failed)
+            if nodes := active_nodes(healthy):
                 text = f"Resource '{id}' failed and is now running on: {', '.join(nodes)}"
                 yield Finding.warning("note", id, text, hint=f"pcsx why --failed {id}")
 

@@ -61,12 +61,12 @@ def temporary_change(run: Run, edit: Callable[[Cib], Cib], limit_s: float) -> It
         return reverted(base, revertible(base, settings))
 
     run.source.hold_changes()
-    name = ""
+    change_name = ""
     with interruptible():
         try:
             try:
                 if run.change(recorded_edit, undo_s=limit_s + MARGIN_S):
-                    name = f"{run.cib().version.admin_epoch}.{run.cib().version.epoch}"
+                    change_name = f"{run.cib().version.admin_epoch}.{run.cib().version.epoch}"
             except (Refused, Conflict, NotAuthorised):
                 settings.clear()  # nothing was committed; after any other error, that is unknown
                 raise
@@ -76,9 +76,9 @@ def temporary_change(run: Run, edit: Callable[[Cib], Cib], limit_s: float) -> It
         except BaseException:
             with suppress(PcsxError):  # report the first error; the cluster reverts the change
                 if settings:
-                    revert(run, undo, name)
+                    revert(run, undo, change_name)
             raise
-        revert(run, undo, name)
+        revert(run, undo, change_name)
 
 
 def revert(run: Run, undo: Callable[[Cib], Cib], name: str) -> None:

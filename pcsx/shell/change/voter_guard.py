@@ -5,11 +5,12 @@ This is no error, because replacing a node or the witness passes through that st
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Mapping
 
 from pcsx.cib.document import Cib
 from pcsx.cib.properties.cluster_options import QuorumPolicy, cluster_options
 from pcsx.protocol import QuorumInfo
+from pcsx.replies import VoterSummary
 from pcsx.shell.context import CommandContext
 from pcsx.text.listing import listed
 from pcsx.values import parse_bool, parse_count
@@ -41,8 +42,7 @@ def guard_voters(
     votes = {}
     for node in quorum["nodes"]:
         name = node["name"]
-        owed = node["owed"] if node["present"] else 0
-        count = parse_count(settings.get(f"votes.{name}", str(node["votes"] or owed)) or "1")
+        count = _votes_after_change(node, settings)
         if count and name not in removed:
             votes[name] = count
 
@@ -53,6 +53,21 @@ def guard_voters(
             "pcsx quorum witness add",
             code="fencing-missing",
         )
+
+
+def _votes_after_change(node: VoterSummary, settings: Mapping[str, str]) -> int | None:
+    """Return the votes that *node* will have under *settings*, or None for a non-number."""
+    setting = settings.get(f"votes.{node['name']}")
+    if setting == "":  # the daemon will refuse this; until then, assume the usual single vote
+        return 1
+    if setting is not None:
+        return parse_count(setting)
+    if node["votes"]:
+        return node["votes"]
+
+    # A learner has no votes yet. It gets back those that it is "owed" once it has caught up, which
+    # can be expected only while it is present.
+    return node["owed"] if node["present"] else 0
 
 
 def _describe_loss(cib: Cib) -> str:

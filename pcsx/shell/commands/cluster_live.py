@@ -113,7 +113,10 @@ def _check_and_stop(run: Run, words: list[str]) -> None:
     client = connect(run)
     limit_s = run.wait_s or STOP_S
     me, is_stopped = _local_node(client)
-    names = _all_nodes(client) if run.flag("all") else list(dict.fromkeys(words)) or [me]
+    if run.flag("all"):
+        names = _all_nodes(client)
+    else:
+        names = list(dict.fromkeys(words)) or [me]
     if not is_stopped:
         review_stop(run, client, names)
     names.sort(key=lambda name: name == me)  # this node's daemon passes on the other requests
@@ -219,7 +222,8 @@ def destroy(run: Run, words: list[str]) -> None:
 
     if run.flag("all"):
         _destroy_others(run, client, name)
-    if _local_node(client)[1]:
+    _me, is_stopped = _local_node(client)
+    if is_stopped:
         _warn_of_failed_stops(run, client)
     _destroy_node(run, client, Destroy(name))
 
@@ -235,8 +239,10 @@ def _warn_of_databases(run: Run) -> None:
         cib = run.source.cib()
     except PcsxError:  # this node is stopped
         return
-    # Otherwise the database goes on, on the other nodes.
-    if not (run.flag("all") or len(read.node_names(cib)) == 1):
+
+    # Warn only if the whole cluster is destroyed. Otherwise the other nodes keep the database up.
+    is_whole_cluster = run.flag("all") or len(read.node_names(cib)) == 1
+    if not is_whole_cluster:
         return
     for id in find_databases(cib):
         run.warn(

@@ -117,7 +117,9 @@ def command(run: Run, remove: bool, root: str, restart: bool, now: bool, force: 
 
     if is_this_machine:
         _restart_other_services(run, program)
-    is_running = is_this_machine and _restart(run)
+    is_running = False
+    if is_this_machine:
+        is_running = _restart(run)
     if standalone.running_binary():
         standalone.remove_unused_runtimes(Path(root), keep=standalone.running_build())
 
@@ -138,7 +140,7 @@ def _report_paths(run: Run, paths: list[Path], verb: str) -> None:
 
 def _enable_daemon(run: Run, *, was_running: bool) -> None:
     """Start the daemon now and at every boot."""
-    if _systemctl("--quiet", "enable", "--now", "pcsx.service"):
+    if _systemctl("--quiet", "enable", "--now", "pcsx.service") != 0:
         raise Failed("systemd did not start the daemon", "To see why, run: journalctl -u pcsx")
     run.mark_changed_if(not was_running)
     run.print("The daemon is running, and starts at every boot.")
@@ -197,12 +199,12 @@ def _restart_other_services(run: Run, program: list[str]) -> None:
     _systemctl("try-restart", "pcsx-exporter.service", "pcsx-web.service")
     if not _is_witness_running():
         return
-    if _is_witness_needed(program) or _systemctl("try-restart", "pcsx-witness.service"):
+    if _is_witness_needed(program) or _systemctl("try-restart", "pcsx-witness.service") != 0:
         run.warn("the witness is still running the previous version")
 
 
 def _is_witness_running() -> bool:
-    return not _systemctl("--quiet", "is-active", "pcsx-witness.service")
+    return _is_active("pcsx-witness.service")
 
 
 def _is_witness_needed(program: list[str]) -> bool:
@@ -255,6 +257,10 @@ def _systemctl(*words: str) -> int:
     return subprocess.run(["systemctl", *words], check=False).returncode
 
 
+def _is_active(unit: str) -> bool:
+    return _systemctl("--quiet", "is-active", unit) == 0
+
+
 def _may_run_resources() -> bool:
     """Return whether the daemon has started a resource that it has not stopped since."""
     return any(_START_RECORDS.glob("*.json"))
@@ -279,16 +285,17 @@ def _stop_daemon() -> None:
 
 def _restart(run: Run) -> bool:
     """Restart the daemon if it is running, and return whether it was restarted."""
-    if _systemctl("--quiet", "is-active", "pcsx.service"):
+    if not _is_active("pcsx.service"):
         return False
     # The restart may be put off or have to wait, and the resources must be monitored meanwhile.
     # A reload ends the maintenance. If that fails, the unit stays and tries again later.
-    is_paused = not _systemctl("--quiet", "is-active", _PAUSE_UNIT)
-    if is_paused and not _systemctl("reload", _PAUSE_UNIT):
-        _systemctl("stop", _PAUSE_UNIT)
+    if _is_active(_PAUSE_UNIT):
+        has_reloaded = _systemctl("reload", _PAUSE_UNIT) == 0
+        if has_reloaded:
+            _systemctl("stop", _PAUSE_UNIT)
 
     def restart_daemon() -> None:
-        if _systemctl("restart", "pcsx.service"):
+        if _systemctl("restart", "pcsx.service") != 0:
             raise Failed("the daemon did not start again", "To see why, run: journalctl -u pcsx")
 
     restarting.DaemonRestart(

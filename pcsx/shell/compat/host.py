@@ -76,7 +76,8 @@ class LocalHost:
 
             child_call = ToolCall(call.name, call.words, call.env, host=self, in_child=True)
             result = limited(lambda: answer(child_call))
-        if result.cib is None and result.then is None and not result.transient:
+        is_only_output = result.cib is None and result.then is None and not result.transient
+        if is_only_output:
             return result
         facts = self.facts()
         if (new := changed_file(facts, result)) != facts.cib:

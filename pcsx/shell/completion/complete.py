@@ -228,7 +228,9 @@ class LineAdviser:
         """Yield the agents that the command can use, and in `configure` also the templates."""
         noun = cursor.match.path[:1]
         for agent in self.facts.agent_names(may_query=may_query):
-            is_fitting = (agent.standard == "stonith") == (noun == ("stonith",))
+            is_fence_agent = agent.standard == "stonith"
+            wants_fence_agent = noun == ("stonith",)
+            is_fitting = is_fence_agent == wants_fence_agent
             if is_fitting or noun == ("configure",):
                 yield Suggestion(agent.type if noun == ("stonith",) else str(agent), "")
                 if agent.standard == "ocf" and cursor.current and ":" not in cursor.current:
@@ -358,9 +360,9 @@ class LineAdviser:
 
 def _rank(item: UsageItem) -> int:
     """Return the sort key of *item*: placeholders come before keywords."""
-    if not item.literal:
-        return int(item.is_pair)
-    return 2 + item.is_pair
+    if item.literal:
+        return 3 if item.is_pair else 2
+    return 1 if item.is_pair else 0
 
 
 def _synopsis(cursor: CursorPosition) -> Iterator[tuple[str, bool]]:

@@ -56,12 +56,8 @@ class Marker:
     def marks(self, path: Path, text: str, *, skip_last: bool = True) -> list[Mark]:
         """Return the marked words of *text*; *skip_last* leaves out the word being typed."""
         lines = typed_lines(text)
-        new_ids = {
-            word
-            for line in lines
-            if len(line.words) > 1 and line is not lines[-1]
-            for word in line.texts[1:2]
-        }
+        # The second word of an earlier line may be an id that it defines, as in `primitive ID`.
+        new_ids = {line.texts[1] for line in lines[:-1] if len(line.words) > 1}
         first_words = [line.texts[0] for line in lines if line.words]
         path = self.tree.pasted_level(path, first_words)
         marks: list[Mark] = []
@@ -199,16 +195,11 @@ class Marker:
     def _check_timeout(self, value: str, cursor: CursorPosition) -> tuple[MarkKind, str] | None:
         """Return a warning if the timeout is shorter than the agent recommends."""
         metadata = metadata_for(cursor, self.facts, may_query=False)
-        operation = next(
-            (
-                word
-                for word, items in reversed(
-                    list(zip(cursor.words, cursor.reading.items_by_word, strict=True))
-                )
-                if any(item.placeholder == "OPERATION" for item in items)
-            ),
-            "",
-        )
+        operation = ""  # the last one that was named before the cursor
+        for word, items in zip(cursor.words, cursor.reading.items_by_word, strict=True):
+            if any(item.placeholder == "OPERATION" for item in items):
+                operation = word
+
         action = metadata.action(operation) if metadata else None
         timeout_ms = parse_duration_ms(value)
         if action is None or action.timeout_ms is None or timeout_ms is None:

@@ -182,7 +182,8 @@ def kinds_of(placeholder: str, path: Path) -> tuple[str, ...]:
         return _KINDS_BY_PLACEHOLDER.get(placeholder, ())
 
     if placeholder == "ROLE" and noun == "acl":
-        return ("role",) if verb != "create" or path[1:2] != ("role",) else ()
+        is_new_role = verb == "create" and path[1:2] == ("role",)
+        return () if is_new_role else ("role",)
     if placeholder == "OPERATION-ID":
         return ("operation",)
     if placeholder == "PERMISSION-ID":

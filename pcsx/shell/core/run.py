@@ -164,7 +164,8 @@ class Run(CommandContext):
         from pcsx.change.review import review_again
         from pcsx.cib.changes.authors import is_agent
 
-        is_bound = exact or (self.source.live and not (self.force or is_agent(os.environ)))
+        is_exempt = self.force or is_agent(os.environ)
+        requires_same_base = exact or (self.source.live and not is_exempt)
         deadline = time.monotonic() + _REVIEWS_S
 
         while True:
@@ -177,10 +178,10 @@ class Run(CommandContext):
             if self._guard_again:
                 self._guard_again(review.change.base)
             try:
-                self._commit(review, exact=is_bound, undo_s=undo_s)
+                self._commit(review, exact=requires_same_base, undo_s=undo_s)
                 return review
             except Conflict:
-                if exact or not is_bound:
+                if exact or not requires_same_base:
                     raise
 
             # Someone else was faster.
@@ -190,7 +191,7 @@ class Run(CommandContext):
             if time.monotonic() > deadline:  # a busy agent must not lock the administrator out
                 text = "the configuration keeps changing, so its latest changes were not checked"
                 self.warn(text, code="not-checked")
-                is_bound = False
+                requires_same_base = False
 
     def _commit(self, review: Review, *, exact: bool, undo_s: float | None) -> None:
         base = review.change.base
@@ -198,11 +199,13 @@ class Run(CommandContext):
         self.is_unchecked |= bool(review.unchecked)
 
         # A command that makes a temporary change verifies the services itself.
-        if not self.verification and (self.rollback_s or (self.is_unchecked and undo_s is None)):
+        needs_verification = self.is_unchecked and undo_s is None
+        if not self.verification and (self.rollback_s or needs_verification):
             self.verification = self._begin_verification(self)
         verification = self.verification
         self.is_unchecked = False
         verified_s = verification.prepare_commit(base, new) if verification else None
+        # The first of these that is set says when the cluster undoes the change.
         confirm_s = undo_s or self.confirm_s or verified_s
 
         try:
@@ -271,6 +274,7 @@ class Run(CommandContext):
         has_succeeded = error is None and not self.flag("dry-run")
         if has_succeeded and self.option("confirmed") and not self._is_undo_pending:
             self.warn("Nothing will be undone; --confirmed only undoes configuration changes.")
+        # A small number without a unit may have been meant as minutes or hours.
         if error is None and (text := self.option("confirmed")).isdecimal() and len(text) <= 2:
             self.warn(f"{text} means {text} seconds. For minutes or hours, use {text}m or {text}h.")
 

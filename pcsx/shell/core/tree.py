@@ -89,7 +89,10 @@ class Tree:
         known = level.list_commands(self._context)
         exact = level.get_command(self._context, word)
         if exact is not None:
-            return (word if word in known or exact.name is None else exact.name), exact
+            is_other_spelling = word not in known
+            if is_other_spelling and exact.name is not None:
+                return exact.name, exact
+            return word, exact
 
         candidates = [name for name in known if name.startswith(word)] if word else []
         if len(candidates) > 1:
@@ -131,6 +134,7 @@ class Tree:
             path = (*path, step[0])
             command = step[1]
             remaining = remaining[1:]
+        # A first word such as `/resource/group` counts once, however many names it has.
         used = max(count - len(remaining) - parts + 1, 0)
 
         if isinstance(command, CommandGroup) and command.default and remaining:
@@ -148,9 +152,10 @@ class Tree:
         if path or len(first_words) < 2:
             return path
         words = {word.lower() for word in first_words}
-        if words <= set(self.level(("configure",)).list_commands(self._context)):
-            return path if words <= set(self.root.list_commands(self._context)) else ("configure",)
-        return path
+        if not words.issubset(self.level(("configure",)).list_commands(self._context)):
+            return path
+        fits_root = words.issubset(self.root.list_commands(self._context))
+        return path if fits_root else ("configure",)
 
     def walk(self, *, hidden: bool = False) -> Iterator[tuple[Path, click.Command]]:
         """Yield every level and command below the root with its path, in order."""

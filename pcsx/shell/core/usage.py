@@ -139,7 +139,8 @@ def argument_error(usage: str, words: Sequence[str]) -> str:
     """
     reading = grammar(usage.replace(" -- ", " ")).read(words)
     for word, items in zip(words, reading.items_by_word, strict=True):
-        if not items and ("=" not in word or "=" not in usage):
+        is_checked_by_command = "=" in word and "=" in usage
+        if not items and not is_checked_by_command:
             is_name = "NAME=" in usage and word[:1].isalpha() and "=" not in word
             return (
                 f"missing value of '{word}' option" if is_name else f"unexpected argument '{word}'"
@@ -159,10 +160,13 @@ def required_usage(usage: str) -> str:
     depth = 0
     before = " "
     for char in usage:
-        depth += char == "[" and (depth > 0 or before in " (")
-        if not depth:
+        # A bracket inside a word, as in `NAME[=VALUE]`, does not begin an optional part.
+        if char == "[" and (depth > 0 or before in " ("):
+            depth += 1
+        if depth == 0:
             kept += char
-        depth -= char == "]" and depth > 0
+        elif char == "]":
+            depth -= 1
         before = char
     return " ".join(word for word in kept.split() if word != "...")
 
@@ -194,7 +198,10 @@ def _end_of_word(usage: str, position: int) -> int:
         char = usage[position]
         if not depth and (char.isspace() or char in "]()" or usage.startswith("...", position)):
             break
-        depth += (char == "[") - (char == "]")
+        if char == "[":
+            depth += 1
+        elif char == "]":
+            depth -= 1
         position += 1
     return position
 
@@ -221,18 +228,20 @@ class _Builder:
 
     def parse_sequence(self, state: int) -> int:
         """Parse a sequence. Adjacent optional parts that begin with a keyword can be swapped."""
-        first_part = -1
+        # Each such part jumps back to the state before the first, so any of them can follow it.
+        loop_start: int | None = None
         while self.peek() not in ("", "|", "]", ")"):
-            is_part = self.peek() == "[" and self.tokens[self.position + 1][0].islower()
-            if is_part and first_part < 0:
-                first_part = self.automaton._add_state()
-                self.automaton._jumps[state].append(first_part)
-                state = first_part
+            is_swappable = self.peek() == "[" and self.tokens[self.position + 1][0].islower()
+            if not is_swappable:
+                loop_start = None
+            elif loop_start is None:
+                loop_start = self.automaton._add_state()
+                self.automaton._jumps[state].append(loop_start)
+                state = loop_start
+
             state = self.parse_item(state)
-            if is_part:
-                self.automaton._jumps[state].append(first_part)
-            else:
-                first_part = -1
+            if loop_start is not None:
+                self.automaton._jumps[state].append(loop_start)
         return state
 
     def parse_item(self, before: int) -> int:
@@ -270,7 +279,7 @@ def items_of(token: str) -> list[UsageItem]:
         return [UsageItem(token, placeholder=prefixed[2], prefix_text=prefixed[1])]
 
     pair = _PAIR.fullmatch(token)
-    if pair is not None and pair["open"]:
+    if pair is not None and pair["open"]:  # the value is optional, as in `name[=VALUE]`
         name = pair["name"]
         if not _PLACEHOLDER.fullmatch(name):
             return [UsageItem(token, literal=name)]

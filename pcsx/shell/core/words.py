@@ -24,10 +24,6 @@ from pcsx.errors import PcsxError, did_you_mean
 from pcsx.shell.core.args import wrong_words
 
 if TYPE_CHECKING:
-    from pcsx.shell.core.run import Run
-
-
-if TYPE_CHECKING:
     from pcsx.shell.context import Given
     from pcsx.shell.core.run import Run
 
@@ -147,6 +143,7 @@ _COMMON: Final = {
     for word in (f"--{option.name}", f"-{option.short}")
     if len(word) > 1 and (word[:2] != "--" or len(option.name) > 1)
 }
+"""The global options except help, by their spellings: `--name` and `-n`, but never `--n`."""
 _SUMMARY_MAX: Final = 1000
 _NUMBER: Final = re.compile(r"-(\d+|INFINITY|inf|infinity)", re.IGNORECASE)
 
@@ -208,7 +205,7 @@ def take_common(command: click.Command, args: Sequence[str]) -> tuple[Given, lis
     program that it runs are left in place: everything after `--`, and everything after the first
     word if it ignores unknown options.
     """
-    own_flags = {
+    is_flag_by_name = {
         word: getattr(param, "is_flag", False) or getattr(param, "count", False)
         for param in command.params
         if isinstance(param, click.Option)
@@ -222,12 +219,13 @@ def take_common(command: click.Command, args: Sequence[str]) -> tuple[Given, lis
         word = rest[0]
         name = word.partition("=")[0] if word.startswith("--") else word[:2]
         option = _COMMON.get(name)
-        if name not in own_flags and option is not None and word != "-":
+        if name not in is_flag_by_name and option is not None and word != "-":
             _pop_option(rest, options)
             continue
 
         kept.append(rest.pop(0))
-        if name in own_flags and not own_flags[name] and word == name and rest:
+        value_follows = name in is_flag_by_name and not is_flag_by_name[name] and word == name
+        if value_follows and rest:
             kept.append(rest.pop(0))
         elif not word.startswith("-") and command.context_settings.get("ignore_unknown_options"):
             break
@@ -256,7 +254,7 @@ def _pop_option(
         raise wrong_words(f"option {word[:2]} not recognized")
     if short.value == "no":
         options[short.name] = True
-        if len(word) > 2:
+        if len(word) > 2:  # the rest of -ab is parsed next, as -b
             rest.insert(0, "-" + word[2:])
         return
 

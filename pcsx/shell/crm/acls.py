@@ -72,13 +72,9 @@ def _expand_shortcut(word: str) -> str | None:
 def _find_shortcut(path: str) -> str | None:
     """Return the shortcut for *path*, or None if there is none."""
     for shortcut, pattern in _SHORTCUTS:
-        match = re.fullmatch(
-            re.escape(pattern)
-            .replace("@'", "\0'")
-            .replace("='\0'", f"='{_NAME_PATTERN}'")
-            .replace("\0'", f"{_NAME_PATTERN}'"),
-            path,
-        )
+        # Each `@` before a closing quote stands for a name; the others belong to XPath.
+        regex = re.escape(pattern).replace("@'", f"{_NAME_PATTERN}'")
+        match = re.fullmatch(regex, path)
         if match is None:
             continue
 

@@ -185,9 +185,8 @@ def format_topology(formatter: CrmFormatter, topology: Element, nodes: list[str]
 
 def quote_devices(devices: str) -> str:
     """Return the list *devices* as text; its commas need no quotes."""
-    return (
-        devices if quote(devices.replace(",", "")) == devices.replace(",", "") else quote(devices)
-    )
+    plain = devices.replace(",", "")
+    return devices if quote(plain) == plain else quote(devices)
 
 
 def _target(level: Element) -> tuple[tuple[str, str], ...]:
@@ -195,20 +194,17 @@ def _target(level: Element) -> tuple[tuple[str, str], ...]:
     return tuple((name, level.get(name)) for name in names if name in level.attributes)
 
 
+def _quote_target(text: str) -> str:
+    """Quote *text* only if it has a blank, a quote or a backslash; its colon needs no quotes."""
+    return quote(text) if set(text) & set(" \"'\t\\") else text
+
+
 def _format_target(target: dict[str, str]) -> str:
     match target:
         case {"target": node, **rest} if not rest:
             return f"{quote(node)}:"
         case {"target-pattern": pattern, **rest} if not rest:
-            return (
-                f"pattern:{pattern}"
-                if not set(pattern) & set(" \"'\t\\")
-                else (quote(f"pattern:{pattern}"))
-            )
+            return _quote_target(f"pattern:{pattern}")
         case {"target-attribute": name, "target-value": value, **rest} if not rest:
-            return (
-                f"attr:{name}={value}"
-                if not set(name + value) & set(" \"'\t\\")
-                else (quote(f"attr:{name}={value}"))
-            )
+            return _quote_target(f"attr:{name}={value}")
     raise Inexpressible

@@ -161,10 +161,10 @@ def _read_resources(cursor: Cursor, element: Element) -> None:
 
     if is_plain:
         for id_attribute, suffix_attribute in attribute_pairs:
-            member = read_member(cursor, suffix)
-            element.attributes[id_attribute] = member[0]
-            if member[1]:
-                element.attributes[suffix_attribute] = member[1]
+            id, suffix_value = read_member(cursor, suffix)
+            element.attributes[id_attribute] = id
+            if suffix_value:
+                element.attributes[suffix_attribute] = suffix_value
     else:
         element.children = read_sets(cursor, suffix)
         if not element.children:
@@ -222,9 +222,11 @@ def format_linked(formatter: CrmFormatter, element: Element) -> str:
 
     words = [_KEYWORDS[element.tag], element.id, *_format_score_or_kind(element)]
     if element.children:
-        if any(child.tag != "resource_set" for child in element.children) or any(
+        has_only_sets = all(child.tag == "resource_set" for child in element.children)
+        has_plain_attributes = any(
             name in element.attributes for attributes in attribute_pairs for name in attributes
-        ):
+        )
+        if not has_only_sets or has_plain_attributes:
             raise Inexpressible
         if len(element.children) == 1 and len(element.children[0].children) <= len(attribute_pairs):
             words.append(_AS_SETS)

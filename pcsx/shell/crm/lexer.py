@@ -74,7 +74,8 @@ class _Scanner:
     def take(self) -> str:
         char = self.text[self.position]
         self.position += 1
-        self.number += char == "\n"
+        if char == "\n":
+            self.number += 1
         return char
 
 
@@ -134,6 +135,7 @@ def _scan_words(scan: _Scanner, number: int) -> Iterator[str]:
             continue
 
         word = [] if word is None else word
+        # A typographic quote is an error only at the start of a word or a value.
         if char in TYPOGRAPHIC and "".join(word)[-1:] in ("", "="):
             raise syntax_error(number, f'{char} is a typographic quote; use " instead')
         if char in "\"'":
@@ -153,7 +155,9 @@ def _skip_continuation(scan: _Scanner) -> bool:
     Whitespace between the backslash and the newline is ignored, because pasted text often has it.
     """
     end = _end_of_line(scan.text, scan.position)
-    if scan.text[scan.position : end].strip() or (end == len(scan.text) and end == scan.position):
+    has_more_text = bool(scan.text[scan.position : end].strip())
+    is_last_character = scan.position == len(scan.text)
+    if has_more_text or is_last_character:
         return False
     _skip(scan, end + 1)
     return True
@@ -197,7 +201,7 @@ def quote(value: str) -> str:
 def _escaped(value: str) -> str:
     chars = []
     for n, char in enumerate(value):
-        after = value[n + 1] if n + 1 < len(value) else '"'
+        after = value[n + 1] if n + 1 < len(value) else '"'  # the closing quote
         if char == '"' or (char == "\\" and after in '"\\\n'):
             chars.append("\\")
         chars.append(char)

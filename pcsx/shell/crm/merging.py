@@ -112,8 +112,11 @@ class _Merge:
             base_value, my_value, their_value = (
                 side.attributes.get(key) for side in (base, mine, theirs)
             )
-            value = their_value if my_value in (base_value, their_value) else my_value
-            if base_value not in (my_value, their_value) and my_value != their_value:
+            if my_value in (base_value, their_value):
+                value = their_value
+            elif their_value == base_value:
+                value = my_value
+            else:
                 value = self.resolve_conflict(my_value, their_value, name)
             if value is not None:
                 attributes[key] = value
@@ -136,25 +139,25 @@ class _Merge:
             for side in sides
         )
 
-        order = (
-            (their_children, my_children)
-            if my_order == base_order
-            else (my_children, their_children)
-        )
-        # Both sides reordered the children differently, and their order matters.
-        if (
-            base_order not in (my_order, their_order)
-            and my_order != their_order
-            and mine.tag in ORDERED
-        ):
-            order = self.resolve_conflict(
-                (my_children, their_children), (their_children, my_children), name
-            )
+        # One side dictates the order, and the children that only the other has are fitted in.
+        if my_order == base_order:
+            is_my_order_used = False
+        elif their_order not in (base_order, my_order) and mine.tag in ORDERED:
+            # Both sides reordered the children differently, and their order matters.
+            is_my_order_used = self.resolve_conflict(mine=True, theirs=False, name=name)
+        else:
+            is_my_order_used = True
 
-        for key in _interleaved(list(order[0]), list(order[1])):
+        if is_my_order_used:
+            keys = _interleaved(list(my_children), list(their_children))
+        else:
+            keys = _interleaved(list(their_children), list(my_children))
+
+        for key in keys:
             child = my_children.get(key) or their_children[key]
+            # A conflict is reported under the name of the enclosing section or definition.
             is_definition = mine.tag == "configuration" or name == mine.tag
-            definition_name = name_of(child) or child.tag if is_definition else name
+            definition_name = (name_of(child) or child.tag) if is_definition else name
             if merged_child := self.element(
                 base_children.get(key),
                 my_children.get(key),

@@ -26,9 +26,10 @@ REFERRING: Final = (
 )
 """Attributes that refer to another element."""
 
+_RESOURCE_ATTRIBUTES: Final = ("rsc", "with-rsc", "first", "then")
+
 # For each resource of a two-resource constraint: the attribute with its id, the attribute with its
 # role or action, and the name of the latter in a resource set.
-_RESOURCE_ATTRIBUTES: Final = ("rsc", "with-rsc", "first", "then")
 _PLAIN_CONSTRAINT_ATTRIBUTES: Final = {
     "rsc_order": (("first", "first-action", "action"), ("then", "then-action", "action")),
     "rsc_colocation": (("rsc", "rsc-role", "role"), ("with-rsc", "with-rsc-role", "role")),
@@ -75,11 +76,12 @@ class Pruner:
 
     def _move_bans_to_members(self, group: str, members: Sequence[str]) -> Iterator[SideEffect]:
         """Apply the bans of *group* to all its *members*; otherwise only the first stays banned."""
-        if not members[1:]:
+        if len(members) <= 1:
             return
 
         for ban in self._section("constraints").all("rsc_location"):
-            if all(parse_score(part.get("score") or "0") != -INFINITY for part in ban.walk()):
+            is_ban = any(parse_score(part.get("score") or "0") == -INFINITY for part in ban.walk())
+            if not is_ban:
                 continue
 
             # Only a resource set can name several resources.
@@ -122,12 +124,14 @@ class Pruner:
         """
         section = self._section("constraints")
         for constraint in [child for child in section.children if child.id not in kept]:
-            replaced = [
-                name for name in members if _replace_references(constraint, name, container)
-            ]
+            replaced = []
+            for name in members:
+                if _replace_references(constraint, name, container):
+                    replaced.append(name)
             if not replaced:
                 continue
-            if not _drop_duplicates(constraint):
+            has_enough_resources = _drop_duplicates(constraint)
+            if not has_enough_resources:
                 yield (
                     f"{constraint.id} was deleted, because it was a constraint between members of "
                     f"{container}"
@@ -170,7 +174,8 @@ class Pruner:
                 c for c in constraint.children if c.tag != "resource_set" or c.children
             ]
 
-            if _simplify(constraint):
+            has_enough_resources = _simplify(constraint)
+            if has_enough_resources:
                 yield SideEffect(
                     f"{constraint.id} no longer refers to {original}", (constraint.id,)
                 )
@@ -246,11 +251,9 @@ def _simplify(constraint: Element) -> bool:
     if count < len(attribute_names) or not count:
         return False
     other_children = [c for c in constraint.children if c.tag != "resource_set"]
-    if (
-        not attribute_names
-        or count != len(attribute_names)
-        or (len(sets) == 1 and count > 1 and not _is_sequential(sets[0]))
-    ):
+    is_unordered_set = len(sets) == 1 and count > 1 and not _is_sequential(sets[0])
+    has_plain_form = count == len(attribute_names) and not is_unordered_set
+    if not has_plain_form:
         return True
 
     for names, (resource_set, reference) in zip(

@@ -113,7 +113,8 @@ def _read_op(cursor: Cursor) -> Element:
             break
         elif name.lstrip("$") in _OP_ATTRIBUTES:
             value = cursor.peek().partition("=")[2]
-            if op.attributes.setdefault(name.lstrip("$"), value) != value:
+            stored = op.attributes.setdefault(name.lstrip("$"), value)
+            if stored != value:
                 cursor.fail(f"{name} is set more than once, with different values")
             cursor.take()
         else:
@@ -123,7 +124,8 @@ def _read_op(cursor: Cursor) -> Element:
             params.children.append(read_pair(cursor))
 
     # A missing interval is 0, and `interval=""` stands for an operation without one.
-    if op.attributes.setdefault("interval", "0") == "":
+    op.attributes.setdefault("interval", "0")
+    if op.attributes["interval"] == "":
         del op.attributes["interval"]
     return op
 

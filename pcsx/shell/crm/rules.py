@@ -55,7 +55,7 @@ def read_rule(cursor: Cursor) -> Element:
     if "id-ref" in rule.attributes:
         return rule
 
-    if rule.attributes.get("score") == "":
+    if rule.attributes.get("score") == "":  # `$score=` stands for a rule without a score
         del rule.attributes["score"]
     else:
         _read_score(cursor, rule)
@@ -170,7 +170,8 @@ def _read_date(cursor: Cursor) -> Element:
                 expression.attributes[option[0]] = option[1]
             if cursor.peek().partition("=")[0] in (*_UNITS, "$id"):
                 _read_units(cursor, expression.add("duration"))
-            if len(expression.attributes) == 1:
+            has_bounds = "start" in expression.attributes or "end" in expression.attributes
+            if not has_bounds:
                 cursor.fail("expected start= or end=", at_end=cursor.is_at_end)
     return expression
 
@@ -203,7 +204,9 @@ def format_rule(formatter: CrmFormatter, rule: Element) -> str:
 
     expressions = _format_expressions(formatter, rule)
     operator = rule.get("boolean-op")
-    if "boolean-op" in rule.attributes and (operator != "or" or len(rule.children) < 2):
+    # The keyword `or` between two expressions already implies the attribute.
+    is_implied = operator == "or" and len(rule.children) >= 2
+    if "boolean-op" in rule.attributes and not is_implied:
         words.append(pair("$boolean-op", operator))
 
     if attribute := rule.get("score-attribute"):
@@ -255,11 +258,9 @@ def _format_comparison(formatter: CrmFormatter, element: Element) -> str:
 
 def quote_attribute(name: str) -> str:
     """Return the name of a node attribute as text; a # at its beginning needs no quotes."""
-    return (
-        f"#{quote(name[1:])}"
-        if name.startswith("#") and quote(name[1:]) == name[1:]
-        else (quote(name))
-    )
+    if name.startswith("#") and quote(name[1:]) == name[1:]:
+        return name
+    return quote(name)
 
 
 def _format_date(formatter: CrmFormatter, element: Element) -> str:

@@ -39,9 +39,8 @@ class Workspace:
         section = self.root.find(tag)
         if section is None:
             section = Element(tag)
-            position = sum(
-                _section_rank(section.tag) <= _section_rank(tag) for section in self.root.children
-            )
+            rank = _section_rank(tag)
+            position = sum(_section_rank(other.tag) <= rank for other in self.root.children)
             self.root.children.insert(position, section)
         return section
 
@@ -50,6 +49,7 @@ class Workspace:
         if name == "fencing_topology":
             return self.root.find("fencing-topology")
         matches = [e for _, e in self._named_elements() if name_of(e) == name]
+        # A node may have the same name as another element, which then takes precedence.
         others = (e for e in matches if e.tag != "node")
         return next(others, matches[0] if matches else None)
 
@@ -76,7 +76,7 @@ class Workspace:
         if definition.mode is MergeMode.SECTION:
             return bool(self.section(definition.section).children)
         old = self.find_existing(definition) if definition.mode is MergeMode.REPLACE else None
-        return old is not None and old.tag == definition.element.tag != "node"
+        return old is not None and old.tag == definition.element.tag and old.tag != "node"
 
     def names(self) -> list[str]:
         """Return the names that can be shown, edited and deleted, in the order of the CIB."""
@@ -223,7 +223,8 @@ class Workspace:
     def set_value(self, path: str, value: str) -> None:
         """Set the option or operation attribute *path*: ID.NAME or ID.OP[:N].NAME."""
         owner, *rest = path.split(".")
-        for n in range(len(rest), 0, -1):  # names may have dots
+        # Ids may contain dots, so find the longest prefix of the path that names an element.
+        for n in range(len(rest), 0, -1):
             element = self.find(".".join([owner, *rest[: n - 1]]))
             if element is not None:
                 break
@@ -361,7 +362,8 @@ class _DefinitionApplier:
             if key in seen:
                 self.refuse(definition, "id-twice", f"{name} is defined twice")
             elif old is not None and old.tag != definition.element.tag:
-                if not {old.tag, definition.element.tag} <= {"clone", "master"}:
+                are_both_clones = {old.tag, definition.element.tag} <= {"clone", "master"}
+                if not are_both_clones:
                     self.refuse(definition, "id-taken", f"{name} already exists as a {old.tag}")
             elif old is not None and not self.replace and old.tag != "node":
                 self.refuse(definition, "id-taken", f"{name} already exists")
@@ -562,6 +564,7 @@ class _DefinitionApplier:
             target = next((e for e in owner.walk() if e.tag == element.tag), None)
             if target is not None:
                 element.attributes["id-ref"] = target.id or target.get("id-ref")
+            # An `operations` element may have no id yet, and needs one to be referred to.
             if element.get("id-ref") == name and element.tag == "operations" and target is not None:
                 target.attributes["id"] = f"{name}-operations"
                 element.attributes["id-ref"] = target.id
@@ -573,7 +576,9 @@ def _section_rank(tag: str) -> int:
 
 def name_of(element: Element) -> str:
     """Return the name of *element* for messages."""
-    return element.get("uname") or element.id if element.tag == "node" else element.id
+    if element.tag == "node":
+        return element.get("uname") or element.id
+    return element.id
 
 
 def _own_elements(element: Element) -> Iterator[Element]:
@@ -592,11 +597,12 @@ def _own_ids(element: Element) -> Iterator[str]:
 
 
 def _op_of(element: Element, name: str) -> Element | None:
-    action, _, interval = name.partition("_") if "_" in name else name.partition(":")
+    """Return the operation that *name* selects: ACTION, ACTION_INTERVAL or ACTION:INTERVAL."""
+    action, _, interval = name.partition("_" if "_" in name else ":")
     for op in (inner for inner in _own_elements(element) if inner.tag == "op"):
-        if op.get("name") in (name, action) and (
-            op.get("name") == name or not interval or op.get("interval").startswith(interval)
-        ):
+        if op.get("name") == name:  # the name of an action may itself contain an underscore
+            return op
+        if op.get("name") == action and op.get("interval").startswith(interval):
             return op
     return None
 

@@ -186,13 +186,17 @@ class DemoRun:
             if node is victim:
                 continue
             for line in node.new_lines():
-                stage = _parse_stage(line, victim.name)
-                if stage is None or stage[0] in stage_times:
+                parsed = _parse_stage(line, victim.name)
+                if parsed is None:
                     continue
+                stage, description = parsed
+                if stage in stage_times:
+                    continue
+
                 moment = max(killed_at, _parse_log_time(line))
-                stage_times[stage[0]] = moment
-                text = f"{node.name}: {stage[1]} ({moment - killed_at:.2f} s after the kill)"
-                self.timeline.print(stage[0], text, at=moment)
+                stage_times[stage] = moment
+                text = f"{node.name}: {description} ({moment - killed_at:.2f} s after the kill)"
+                self.timeline.print(stage, text, at=moment)
 
     def _await_rejoin(self) -> None:
         victim = str(self._results["victim"])

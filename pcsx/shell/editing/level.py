@@ -44,6 +44,7 @@ class ConfigureLevel:
 
     def do_words(self, words: Sequence[str]) -> None:
         """Run one line and commit its changes."""
+        # A single argument with white space is a whole line that was quoted for the shell.
         text = words[0] if len(words) == 1 else ""
         line = next(iter(lines(text)), None) if " " in text or "\n" in text else None
         if line is None:
@@ -212,8 +213,9 @@ class ConfigureLevel:
             raise _usage("rename")
         old, new = map(self.session.workspace.find, words)
         is_done = new is not None and (old is None or old is new)
-        if not (is_done and self.run.is_settled(f"the element is already named {words[1]}")):
-            self.session.workspace.rename(*words)
+        if is_done and self.run.is_settled(f"the element is already named {words[1]}"):
+            return
+        self.session.workspace.rename(*words)
 
     def modgroup(self, words: list[str]) -> None:
         """Add a resource to a group, or remove it from the group."""
@@ -250,7 +252,8 @@ class ConfigureLevel:
                 member in members and other in members and member != other
             ):
                 order = list(members)
-                if order.index(member) - order.index(other) == (1 if side == "after" else -1):
+                wanted_distance = 1 if side == "after" else -1
+                if order.index(member) - order.index(other) == wanted_distance:
                     return self.run.is_settled(f"{member} is already in {group.id}")
                 present = self.session.document()
                 workspace = self.session.workspace
@@ -370,7 +373,8 @@ class ConfigureLevel:
             try:
                 return session.commit(agreed=True)
             except Conflict:
-                if (tries := tries + 1) >= _TRIES_MAX or not session.changed:
+                tries += 1
+                if tries >= _TRIES_MAX or not session.changed:
                     raise
             catch_up(session)
         return False
@@ -407,7 +411,8 @@ def _commit_options(words: Sequence[str]) -> Given:
     """Return the options of `commit`; crm's word `replace` has no effect."""
     aliases = {"-y": "--yes", "force": "--force"}
     options, others = split([aliases.get(word, word) for word in words if word != "replace"])
-    if others or options.keys() - {"yes", "force", "wait", "confirmed", "rollback"}:
+    unsupported = options.keys() - {"yes", "force", "wait", "confirmed", "rollback"}
+    if others or unsupported:
         raise _usage("commit")
     return options
 

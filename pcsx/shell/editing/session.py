@@ -440,7 +440,8 @@ class Session:
     def replace_text(self, names: Sequence[str], text: str) -> None:
         """Replace the elements *names* by the definitions in *text*; delete those that it lacks."""
         definitions = read(text, self.find_agent)
-        if names and not definitions and {*names} >= {*self.workspace.names()}:
+        covers_everything = {*names} >= {*self.workspace.names()}
+        if names and covers_everything and not definitions:
             refuse_to_empty(self.run)
         defined = {definition.name for definition in definitions}
         removed = [name for name in names if name not in defined and self.workspace.find(name)]
@@ -508,18 +509,20 @@ class Session:
     def _extra_operations(self, element: Element) -> list[str]:
         """Return the operations that the cluster needs for *element*, besides start and stop."""
         names = []
-        if any(
+        allows_migration = any(
             e.get("name") == "allow-migrate" and e.get("value") == "true"
             for e in element.walk()
             if e.tag == "nvpair"
-        ):
+        )
+        if allows_migration:
             names += ["migrate_to", "migrate_from"]
         parent = self.workspace.root.parent_of(element)
-        if parent.tag == "master" or any(
+        is_promotable = parent.tag == "master" or any(
             e.get("name") == "promotable" and parse_bool(e.get("value"))
             for block in parent.all("meta_attributes")
             for e in block.children
-        ):
+        )
+        if is_promotable:
             names += ["promote", "demote"]
         return names
 
@@ -638,7 +641,8 @@ class Session:
 
         helpers = {CHECKER, *helper_ids(self.document())}
         # An administrator's constraint on them could not be loaded without them.
-        if not self.related(CHECKER_CLONE) <= helpers:
+        is_used_by_others = bool(self.related(CHECKER_CLONE) - helpers)
+        if is_used_by_others:
             return None
         return lambda element: element.id not in helpers
 
@@ -716,9 +720,11 @@ def _definitions(root: Element) -> dict[str, Element]:
 
 def _is_same_definition(old: Element, new: Element) -> bool:
     """Return whether a definition is unchanged. Its members are definitions of their own."""
-    return (
-        (old.tag, old.attributes, len(old.children)) == (new.tag, new.attributes, len(new.children))
-    ) and all(
+    if old.tag != new.tag or old.attributes != new.attributes:
+        return False
+    if len(old.children) != len(new.children):
+        return False
+    return all(
         before.id == after.id if before.tag in RESOURCES else before.same(after)
         for before, after in zip(old.children, new.children, strict=True)
     )

@@ -93,7 +93,7 @@ class BoothConf:
 
         if errors:
             raise Refused(errors)
-        config.comments["", "", ""] = comments
+        config.comments["", "", ""] = comments  # those at the end of the file
         return config
 
     def values(self, name: str) -> list[str]:

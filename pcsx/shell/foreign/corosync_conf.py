@@ -324,7 +324,8 @@ def _address_family_errors(setup: Setup) -> Iterator[Finding]:
     mixed = []
     for number in range(max((len(addrs) for _, addrs in setup.nodes), default=0)):
         addresses = [addrs[number] for _, addrs in setup.nodes if number < len(addrs)]
-        if len({_ip_version(address) for address in addresses} - {0}) > 1:
+        versions = {_ip_version(address) for address in addresses if _is_ip(address)}
+        if len(versions) > 1:
             mixed.append(str(number))
         for address in addresses:
             if required_version and _ip_version(address) not in (0, required_version):
@@ -394,11 +395,7 @@ def _link_errors(setup: Setup) -> Iterator[Finding]:
 
 
 def _crypto_errors(crypto: Values) -> Iterator[Finding]:
-    cipher = crypto.get("cipher", "aes256" if "hash" not in crypto else "none")
-    hash_name = crypto.get("hash", "sha256" if "cipher" not in crypto else "none")
-    if "cipher" not in crypto and "hash" not in crypto:
-        return
-    if cipher != "none" and hash_name == "none":
+    if crypto.get("cipher", "none") != "none" and crypto.get("hash", "none") == "none":
         yield Finding.error(
             "corosync-crypto",
             "hash",

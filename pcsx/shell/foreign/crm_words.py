@@ -324,6 +324,7 @@ def as_pcsx(words: Sequence[str]) -> list[str]:
         queue = [word for word in queue if word not in ("-c", "-q", "-y")]
     words = _translate(_with_options(queue), _CRM_ONLY_RULES + _SHARED_RULES)
 
+    # The rule on `force` applies to crm's `move`, not to a typed `move-with-constraint`.
     if words[:2] == ["resource", "move-with-constraint"] and queue[1] != words[1]:
         has_node = any("=" not in word and word[:1] != "-" for word in words[3:])
         if not has_node and "--force" not in (*options, *words):
@@ -332,7 +333,8 @@ def as_pcsx(words: Sequence[str]) -> list[str]:
                 "With force, the resource is banned from the node where it is currently running.",
             )
 
-    return words if words[:1] and words[0].startswith("!") else [*options, *words]
+    is_pacemaker_tool = bool(words) and words[0].startswith("!")
+    return words if is_pacemaker_tool else [*options, *words]
 
 
 def _with_options(words: list[str]) -> list[str]:

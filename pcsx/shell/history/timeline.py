@@ -240,7 +240,7 @@ def _decision_entries(
             active = {node.name: {rsc.id for rsc in node.running} for node in work.nodes}
             lines = transition_lines.lines_of(past.transition, active)
             decisions.append([action_entry(past.wall, number, line.text) for line in lines])
-    else:
+    else:  # the loop ran to its end: report the failures that the oldest state already had
         yield from newer.failures.values()
 
     yield from deduplicate_actions(decisions)

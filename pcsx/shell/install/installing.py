@@ -148,8 +148,12 @@ def _link(link: Path, command: str) -> bool:
 
     Another program of that name is not replaced, and a read-only /usr is left alone.
     """
-    if os.readlink(link) == command if link.is_symlink() else link.exists():
+    if link.is_symlink():
+        if os.readlink(link) == command:
+            return False
+    elif link.exists():
         return False
+
     try:
         link.parent.mkdir(parents=True, exist_ok=True)
         link.unlink(missing_ok=True)

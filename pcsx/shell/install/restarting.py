@@ -94,13 +94,14 @@ class DaemonRestart:
 
     def _take_turn(self) -> None:
         """Mark this node as restarting and put it in maintenance, as soon as that is safe."""
-        began = waited_until = time.monotonic()
+        began = last_queued = time.monotonic()
         reported = ""
         while (blocker := self._try_turn()) is not None:
             now = time.monotonic()
             if blocker.is_queued:
-                waited_until = now
-            is_overdue = now > min(began + TURN_TIMEOUT_S, waited_until + SETTLE_TIMEOUT_S)
+                last_queued = now
+            # The short limit for other obstacles runs only while no other node is restarting.
+            is_overdue = now > min(began + TURN_TIMEOUT_S, last_queued + SETTLE_TIMEOUT_S)
             if is_overdue or not blocker.is_brief:
                 raise _put_off(blocker)
 
@@ -118,7 +119,8 @@ class DaemonRestart:
             until_s = int(time.time()) + REJOIN_TIMEOUT_S
             self._commit(base, restarts.with_restart(base, self._name, until_s))
         except (Conflict, NoQuorum, NoCluster) as error:
-            return RestartBlocker(str(error), f"Check pcsx status, and then run: {RETRY}", True)
+            hint = f"Check pcsx status, and then run: {RETRY}"
+            return RestartBlocker(str(error), hint, is_brief=True)
         return None
 
     def _find_blocker(self, status: Status, cib: Cib) -> RestartBlocker | None:

@@ -80,7 +80,9 @@ def _translate_foreign_command(run: Run, refused: Refused | click.UsageError) ->
     """Translate a command line written for crm or pcs into pcsx's own, or raise *refused*."""
     findings = refused.findings if isinstance(refused, Refused) else ()
     codes = {finding.code for finding in findings}
-    if not codes <= _SYNTAX_ERROR_CODES or run.changed is not None:
+    is_syntax_error = codes <= _SYNTAX_ERROR_CODES
+    has_tried_change = run.changed is not None
+    if not is_syntax_error or has_tried_change:
         raise refused
     from pcsx.shell.foreign.crm_words import translate_crm_command
     from pcsx.shell.foreign.pcs_words import translate_pcs_command
@@ -193,7 +195,8 @@ def _run_with_retries(run: Run, work: Callable[[Run], object]) -> None:
             )
         if error is None:
             return
-        if not (run.was_overtaken and attempts_left) or run.has_acted:
+        can_retry = run.was_overtaken and attempts_left > 0 and not run.has_acted
+        if not can_retry:
             from pcsx.shell.invocation.repeats import recommend_idempotent
 
             raise recommend_idempotent(run, error)

@@ -34,7 +34,8 @@ class ScreenView:
 
     def toggled(self, pane: str) -> ScreenView:
         """Return the view with *pane* opened or closed; the last open pane stays open."""
-        return replace(self, panes=self.panes ^ {pane} or self.panes, chosen=0)
+        panes = self.panes ^ {pane}
+        return replace(self, panes=panes or self.panes, chosen=0)
 
     def moved(self, by: int, count: int) -> ScreenView:
         """Return the view with the cursor moved *by* lines; there are *count* lines."""
@@ -137,8 +138,12 @@ def _resource_row(depth: int, resource: StatusResource) -> Row:
     if "children" in resource:
         return "", f"  {'  ' * depth}{resource['id']} ({resource['kind']}){tail}"
     name = "  " * depth + resource["name"]
-    style = "critical" if resource["failed"] or resource["blocked"] else ""
-    style = style or ("" if resource["nodes"] or resource["disabled"] else "warning")
+    if resource["failed"] or resource["blocked"]:
+        style = "critical"
+    elif resource["nodes"] or resource["disabled"]:
+        style = ""
+    else:
+        style = "warning"
     return style, f"  {name:<28} {resource['role']:<12} {' '.join(resource['nodes'])}{tail}"
 
 

@@ -130,6 +130,7 @@ def _by_resource(
 ) -> list[str]:
     subjects = {(constraint.rsc or "", constraint.rsc_pattern or "") for constraint in locations}
     lines: list[str] = []
+    # Patterns come before resources, and both are sorted by name.
     for rsc, pattern in sorted(subjects, key=lambda s: (not s[1], s[1] or s[0])):
         matching = [
             constraint
@@ -280,9 +281,8 @@ def _line(constraint: Constraint, *, ids: bool) -> str:
 def _order_text(constraint: OrderConstraint) -> str:
     default_action = "" if is_called("pcs") else "start"  # pcs shows only the actions that are set
     first = f"{constraint.first_action or default_action} {constraint.first}".lstrip()
-    words = [
-        f"{first} then {f'{constraint.then_action or default_action} {constraint.then}'.lstrip()}"
-    ]
+    then = f"{constraint.then_action or default_action} {constraint.then}".lstrip()
+    words = [f"{first} then {then}"]
     if constraint.score:
         words.append(f"(score:{constraint.score})")
     else:

@@ -163,24 +163,35 @@ def _rows(picture: Drawing) -> list[list[str]]:
     for edge in picture.edges:
         if edge.kind == "order":
             predecessors[edge.end].append(edge.start)
-    depth: dict[str, int] = {}
-
-    for name in predecessors:
-        stack = [(name, frozenset[str]())]
-        while stack:
-            current, path = stack.pop()
-            unplaced = [n for n in predecessors[current] if n not in depth and n not in path]
-            if unplaced:
-                stack.append((current, path))
-                stack += [(n, path | {current}) for n in unplaced if n != current]
-                if unplaced == [current]:
-                    depth[current] = 0
-                continue
-            depth.setdefault(
-                current, 1 + max((depth.get(n, -1) for n in predecessors[current]), default=-1)
-            )
+    depth = _depths(predecessors)
 
     rows: list[list[str]] = [[] for _ in range(max(depth.values(), default=-1) + 1)]
     for name, _ in picture.boxes:
         rows[depth[name]].append(name)
     return rows
+
+
+def _depths(predecessors: dict[str, list[str]]) -> dict[str, int]:
+    """Return the row of each box: one below its deepest predecessor, or 0 if it has none.
+
+    This is a depth-first search with its own stack, because a long chain of orders could exceed the
+    recursion limit. No box is its own predecessor, since `_edges` leaves out such lines.
+    """
+    depth: dict[str, int] = {}
+    for first in predecessors:
+        # Each entry is a box, and the boxes that are waiting for its depth.
+        stack = [(first, frozenset[str]())]
+        while stack:
+            box, waiting = stack.pop()
+
+            # A predecessor that is itself waiting closes a loop, and is ignored.
+            unplaced = [
+                name for name in predecessors[box] if name not in depth and name not in waiting
+            ]
+            if unplaced:
+                stack.append((box, waiting))  # come back once they are placed
+                stack += [(name, waiting | {box}) for name in unplaced]
+            elif box not in depth:
+                rows_above = [depth[name] for name in predecessors[box] if name in depth]
+                depth[box] = max(rows_above) + 1 if rows_above else 0
+    return depth

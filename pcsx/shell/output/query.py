@@ -87,9 +87,8 @@ def answer(cib: Cib, id: str, question: str, words: Sequence[str]) -> QueryResul
             container_id = _container(
                 resource, ResourceKind[question.removeprefix("is-in-").upper()]
             )
-            result = _boolean_result(
-                bool(container_id) and container_id in (words or [container_id])
-            )
+            is_wanted_container = not words or container_id in words
+            result = _boolean_result(bool(container_id) and is_wanted_container)
             if container_id and is_called("pcs"):
                 return replace(result, text=f"{result.text}\n{container_id}")
             return result
@@ -140,10 +139,9 @@ class _StateQuestion:
         self.state = state
         self.node = options.pop("on-node", "")
 
-        if len(words) % 2 or not (
-            options.keys() <= {"members", "instances"}
-            and {*options.values()} <= _QUANTIFIERS.keys()
-        ):
+        has_known_names = options.keys() <= {"members", "instances"}
+        has_known_values = all(value in _QUANTIFIERS for value in options.values())
+        if len(words) % 2 or not has_known_names or not has_known_values:
             raise Failed(
                 f"invalid arguments after the state: {' '.join(words)}",
                 "Usage: is-state STATE [on-node NODE] [members all|any|none] "
@@ -211,6 +209,5 @@ class _StateQuestion:
             case state:
                 raise Failed(f"'{state}' is not a valid resource state")
 
-        return is_in_state and (
-            is_on_node or (self.state in _CONFIGURED_STATES and not is_called("pcs"))
-        )
+        ignores_node = self.state in _CONFIGURED_STATES and not is_called("pcs")
+        return is_in_state and (is_on_node or ignores_node)

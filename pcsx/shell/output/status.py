@@ -225,6 +225,7 @@ def _problem_lines(
     problems: Sequence[Problem], signs: Mapping[str, str], width: int
 ) -> Iterator[str]:
     """Yield the problems, causes first, each with the first command that helps."""
+    # Critical problems are the last to be omitted, but those shown keep their order.
     ordered = sorted(problems, key=lambda entry: entry["severity"] != "critical")
     worst = ordered[:PROBLEMS_MAX]
     for problem in (problem for problem in problems if problem in worst):
@@ -265,14 +266,11 @@ def _placement(value: Status) -> Iterator[tuple[str, list[str]]]:
         members = [*_stopped_members(leaves)] if nodes and top["kind"] != "bundle" else []
         is_unknown = _has_unknown_state(value) or any("unknown_on" in leaf for leaf in leaves)
         inactive = unknown if is_unknown else stopped
-        inactive += members
+        inactive.extend(members)
 
         if any(leaf["agent"].startswith("stonith:") for leaf in leaves):
-            devices.append(
-                name
-                if nodes or top["disabled"] or _has_unknown_state(value)
-                else f"{name} (stopped)"
-            )
+            is_stopped = not (nodes or top["disabled"] or _has_unknown_state(value))
+            devices.append(f"{name} (stopped)" if is_stopped else name)
         elif not nodes:
             inactive.append(f"{name} (disabled)" if top["disabled"] else name)
         elif top["kind"] in ("clone", "promotable"):
@@ -309,7 +307,8 @@ def _label_clone(
     """Return a clone's name, with its nodes unless it is healthy on all that are online."""
     failed = {node for leaf in leaves if leaf["failed"] for node in leaf["nodes"]}
     places = " ".join(f"{node}:failed" if node in failed else node for node in nodes)
-    return name if {*online} <= {*nodes} - failed else f"{name} ({places})"
+    healthy = {*nodes} - failed
+    return name if healthy.issuperset(online) else f"{name} ({places})"
 
 
 def _describe_condition(leaves: list[StatusPrimitive], *, has_stopped_members: bool) -> str:

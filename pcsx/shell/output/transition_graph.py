@@ -129,7 +129,7 @@ def _topological_order(by_id: dict[int, GraphAction]) -> list[int]:
                 followers[input_id].append(number)
 
     ready = [n for n in by_id if not unmet[n]]
-    for number in ready:
+    for number in ready:  # it grows by the actions whose inputs are all in it
         for follower in followers[number]:
             unmet[follower] -= 1
             if not unmet[follower]:

@@ -135,11 +135,14 @@ def warn_of_new_risks(run: Run, before: Cib) -> None:
     new = cluster.with_evidence(cluster.evidence._replace(cib=run.cib()))
     for loss in new.forecast.readiness["nodes"]:
         is_at_risk = loss["survives"] is False and not new.forecast.plans.forecast["stopped"]
-        if is_at_risk and any(
-            n["survives"] for n in old.forecast.readiness["nodes"] if n["name"] == loss["name"]
-        ):
+        if is_at_risk and _survives_loss(old, loss["name"]):
             text = f"if {loss['name']} fails after this change, {loss['why']}"
             run.warn(text, code="reserve", subject=loss["name"])
+
+
+def _survives_loss(cluster: PacemakerCluster, node: str) -> bool:
+    losses = cluster.forecast.readiness["nodes"]
+    return any(loss["survives"] for loss in losses if loss["name"] == node)
 
 
 def _pinned_services(readiness: Readiness, forecast: LossForecast) -> list[str]:

@@ -64,7 +64,7 @@ def pacemaker_timeline(
         if since is None and count == STATES_MAX:
             run.note("Use --since to show older events.")
             break
-    else:
+    else:  # the oldest state was reached, which has nothing to be compared with
         entries += events_between(None, newer)
         unexplained += _unexplained_starts(None, newer)
     entries += (*deduplicate_actions(decisions), *unexplained)
@@ -115,10 +115,14 @@ def _change_entries(older: RecordedState, newer: RecordedState) -> Iterator[Time
     if not (changed.before or changed.after):
         return
     lines = [" ".join(line.rstrip("\\").split()) for line in changed.lines]
+    # The unchanged first lines of the definitions that were edited.
     subjects = [line for line in changed.lines if line[:2] == "  " and not line[2:3].isspace()]
     edits = [line for line in lines if line[:1] in "+-~"]
-    # A line that only gains or loses its continuation mark appears twice.
-    edits = [e for e in edits if {"+": "-", "-": "+"}.get(e[0], "") + e[1:] not in edits] or edits
+
+    # A line that only gains or loses its continuation mark appears twice, with + and with -.
+    opposite_sign = {"+": "-", "-": "+"}
+    unpaired = [edit for edit in edits if opposite_sign.get(edit[0], "") + edit[1:] not in edits]
+    edits = unpaired or edits
     text = "; ".join(edits[:_CHANGES_MAX])
     if len(edits) > _CHANGES_MAX:
         text += f"; {len(edits) - _CHANGES_MAX} more lines"

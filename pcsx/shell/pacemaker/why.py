@@ -88,7 +88,8 @@ class PacemakerQuestion:
         lines = [*self._describe_unexplained_start(latest, ids)]
         for states in self._searches_for_move(latest, name, ids):
             state, source, target = self._find_move(latest, name, states)
-            if state is not None or not source:
+            is_decision_missing = state is None and bool(source)  # it has moved, so search further
+            if not is_decision_missing:
                 break
         if state is None:
             lines = lines or [f"The stored scheduler inputs show no move of {name}."]
@@ -123,20 +124,30 @@ class PacemakerQuestion:
         is in the last input that has it on its old node, unless that node vanished without fencing.
         """
         target = _planned_hosts(latest, name)
-        start = None
-        for state in states:
+        start = None  # the oldest state so far that plans to start it on the target
+        for state in states:  # newest first
             hosts = _hosts(state.work, name)
             target = target or hosts
             if not hosts:
-                start = state if _planned_hosts(state, name) == target and target else start
-                hosts = _planned_hosts(state, name) if start else hosts
-            if hosts - target and target - hosts:
-                is_leaving = not hosts <= _planned_hosts(state, name)
-                if state is self._states.present and self._states.inputs.all and is_leaving:
-                    stored = next(islice(self._search(), 1, None), state)
-                    state = stored if stored.cib.version == state.cib.version else state
-                decision = state if is_leaving else start
-                return decision, sorted(hosts - target), sorted(target - hosts)
+                planned = _planned_hosts(state, name)
+                if target and planned == target:
+                    start = state
+                if start:
+                    hosts = planned
+
+            left = hosts - target
+            entered = target - hosts
+            if not (left and entered):
+                continue
+
+            is_leaving = bool(hosts - _planned_hosts(state, name))
+            if is_leaving and state is self._states.present and self._states.inputs.all:
+                # Prefer the stored input to the present state, if both have the same version.
+                stored = next(islice(self._search(), 1, None), state)
+                if stored.cib.version == state.cib.version:
+                    state = stored
+            decision = state if is_leaving else start
+            return decision, sorted(left), sorted(entered)
         return start, [], sorted(target)
 
     def _describe_unexplained_start(self, latest: RecordedState, ids: set[str]) -> Iterator[str]:
@@ -144,6 +155,7 @@ class PacemakerQuestion:
         starts = [(time_s, *key) for key, time_s in latest.starts.items() if key[1] in ids]
         if not starts or self._only or any(latest.plans("stop", id) for id in ids):
             return
+        # Take the last promotion if there is one, or else the last start.
         time_s, task, id, node = max(starts, key=lambda start: (start[1] == "promote", start))
         at = datetime.fromtimestamp(time_s + _CLOCK_SKEW_S, UTC)
         for state in islice(self._states.search(at), _INPUTS_PER_START):
@@ -174,6 +186,7 @@ class PacemakerQuestion:
             others = self._states.describe_other_nodes()
             self._answer(latest, [*results, missing, others, *present_lines])
             return
+        # The search goes back in time, to the first of the unbroken run of unclean states.
         first = _last_of(chain([last], takewhile(is_unclean, states)))
         lines = _event_lines(events_between(self._states.before(first), first))
         lines += [*_heading(first), *first.plan.of_node(node), *results]

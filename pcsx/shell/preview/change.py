@@ -140,10 +140,11 @@ def _definition_lines(cib: Cib, private: Collection[str] | None) -> dict[str, li
     for line in text.splitlines():
         if masked:
             line = _OPERATION_ID.sub(r"\1", line)
-        if line[:1] not in (" ", "\t", "") or not current:
+        starts_definition = bool(line) and not line.startswith((" ", "\t"))
+        if starts_definition or not current:
             words = line.split(" ", 2)
             name = " ".join(words[:2])
-            while name in blocks:
+            while name in blocks:  # definitions can begin with the same two words
                 name += "'"
             current = blocks.setdefault(name, [])
         current.append(line)

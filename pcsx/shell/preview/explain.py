@@ -175,8 +175,7 @@ class CibExplanation:
         return {
             rsc.id: finder.find_nodes(rsc.id, rsc.active[0].name)
             for rsc in primitives
-            if rsc.managed and rsc.active == [rsc.assigned] and rsc.next_role > Role.STOPPED
-            if not isinstance(rsc.topmost, Clone | Bundle)
+            if _keeps_running(rsc) and not isinstance(rsc.topmost, Clone | Bundle)
         }
 
     def _with_takeovers(
@@ -269,6 +268,8 @@ class CibExplanation:
             remedy for primitive in primitives for remedy in adviser.remedies(primitive, on)
         )
         attempts: list[tuple[Remedy, RemedyOutcome | None]] = []
+
+        # Keep only the first remedy for each command, or for each aim if it has no command.
         first_by_command = {remedy.command or remedy.aim: remedy for remedy in reversed(remedies)}
         remedies = dict.fromkeys(r for r in remedies if first_by_command[r.command or r.aim] is r)
 
@@ -301,7 +302,8 @@ class CibExplanation:
         if remedy.events is not None:
             return inject_events(self.cib, remedy.events, self.wall, start_is_fatal=True).cib
         # A command that still has a placeholder, such as NODE, cannot be run.
-        if self.root is None or any(word.isupper() for word in remedy.command.split()[3:4]):
+        fourth_word = remedy.command.split()[3:4]
+        if self.root is None or any(word.isupper() for word in fourth_word):
             return None
         source = MemorySource(self.cib)
         argv = shlex.split(remedy.command)[1:]
@@ -334,6 +336,11 @@ def deep_checks(cib: Cib, id: str) -> list[str]:
         ):
             ids.append(str(operation.get("id")))
     return ids
+
+
+def _keeps_running(rsc: Primitive) -> bool:
+    """Return whether *rsc* is managed, runs on one node, and is planned to stay there."""
+    return rsc.managed and rsc.active == [rsc.assigned] and rsc.next_role > Role.STOPPED
 
 
 def _primitives(work: WorkingSet, name: str) -> list[Primitive]:

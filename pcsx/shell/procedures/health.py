@@ -80,7 +80,8 @@ class ServiceWatch:
             self._accepted_failures = self.new_failures()
         # The cluster can be idle while a promotion is still waiting for its agent.
         awaits_promotion = all(part.is_promoted for part in self._missing_parts())
-        self._await(self.find_missing, min(RETRY_TIMEOUT_S if awaits_promotion else 1, limit_s))
+        patience_s = RETRY_TIMEOUT_S if awaits_promotion else 1
+        self._await(self.find_missing, min(patience_s, limit_s))
 
     def require_serving(self, limit_s: float, reach_s: float = RETRY_TIMEOUT_S) -> None:
         """Wait for the health checks, and then at most *reach_s* for the virtual IPs."""
@@ -181,7 +182,7 @@ class ServiceWatch:
 
         for node in ids_by_node:
             try:
-                find_busy(node, only_asks=False)
+                find_busy(node, only_asks=False)  # this starts the monitors; later calls only poll
                 require(partial(find_busy, node), 2 * SHORT_WAIT_S)
             except (Failed, NotAuthorised, Refused) as error:
                 self.session.warn_unchecked(

@@ -112,7 +112,9 @@ class Verification:
             try:
                 retry(partial(self._run.source.call, Confirm(name)))
             except Failed:  # somebody has confirmed it, or the cluster has given up on this command
-                if undo(cib := self._session.cib()) == cib:
+                cib = self._session.cib()
+                is_already_undone = undo(cib) == cib
+                if is_already_undone:
                     raise Failed(f"change {name} was undone meanwhile", "pcsx history") from None
 
     @contextmanager
@@ -139,7 +141,8 @@ class Verification:
                 outcome = self._roll_back(error)
             self._run.judge([outcome])
             return error
-        self._run.findings.append(outcome := self._roll_back(error))
+        outcome = self._roll_back(error)
+        self._run.findings.append(outcome)
         if isinstance(error, TimedOut):  # it keeps its exit status
             return replace(error, advice=outcome.text)
         # The hint ends with a command. Before that, it may explain a state that has passed.

@@ -190,7 +190,9 @@ class RollingUpdate:
     def _take_turn(self) -> Turn | Blocker:
         former = turn_of(self._session.cib(), self._me)
         is_standby = blockers.node_of(self._session.status(), self._me)["standby"]
-        turn = Turn(self._me, DRAINING, timestamp(), former.was_standby if former else is_standby)
+        # On a retry, the former turn may have left the node in standby, so its record counts.
+        was_standby = former.was_standby if former else is_standby
+        turn = Turn(self._me, DRAINING, timestamp(), was_standby)
         machine.resume_at_boot(wanted=True)
         self._session.commit(lambda cib: procedures.with_turn(cib, turn))
         if procedures.turns(self._session.cib()) == [turn]:

@@ -166,6 +166,7 @@ class _CodePrompter:
         has_refused = False
         while True:
             time.sleep(COLLECT_CODES_S)
+            # Take all queued codes, or wait for one if there are none.
             codes = sorted(self._codes.get() for _ in range(max(1, self._codes.qsize())))
             if len(codes) > 1:
                 self._run.note("Codes: " + ", ".join(f"{node} {digits}" for node, digits in codes))

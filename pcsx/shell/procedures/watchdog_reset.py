@@ -132,6 +132,7 @@ class WatchdogReset:
             return _test_with(reply, WatchdogVerdict.NO_RESET)
 
         self._require_reset(boot_id)
+        # The reset came after the last answer, and by the question that got none.
         silent_ms = last["unfed_ms"] + int((asked_s - previous_s + round_trip_s) * 1000)
         verdict = judge_reset(last["unfed_ms"], silent_ms, last["timeout_ms"])
         if verdict is None:

@@ -76,8 +76,12 @@ def enable_watchdog_fencing(run: Run, search: WatchdogSearch) -> None:
         with _restoring_options(run):
             _set_options(run, {ARM_WATCHDOG: search.name.lower()})
             _await_nodes(run, lambda node: node["watchdog_ms"] > 0, "could not arm a watchdog")
-            timeout = {} if options.watchdog_timeout_ms else {_TIMEOUT: "-1"}
-            _set_options(run, timeout | ({} if options.fencing_enabled else {_ENABLED: "true"}))
+            changes = {}
+            if not options.watchdog_timeout_ms:
+                changes[_TIMEOUT] = "-1"
+            if not options.fencing_enabled:
+                changes[_ENABLED] = "true"
+            _set_options(run, changes)
             _await_reliance(run)
     else:
         _await_reliance(run)

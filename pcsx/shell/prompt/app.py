@@ -445,6 +445,6 @@ def _run_above_prompt(work: Callable[[], object]) -> None:
 
 def _is_colorless(options: Sequence[str]) -> bool:
     """Return whether to print without colours."""
-    return (
-        "--no-color" in options or bool(os.environ.get("NO_COLOR")) or not sys.stdout.isatty()
-    ) and not os.environ.get("CLICOLOR_FORCE")
+    if os.environ.get("CLICOLOR_FORCE"):
+        return False
+    return "--no-color" in options or bool(os.environ.get("NO_COLOR")) or not sys.stdout.isatty()

@@ -108,7 +108,8 @@ class Interpreter:
             level.run.note("There is nothing to commit.")
             return
         level.commit(list(words))
-        self.commits += not level.session.changed
+        if not level.session.changed:  # otherwise the user has declined
+            self.commits += 1
 
     def fresh_session(self) -> Session:
         """Return the working copy, merged with what others have committed so far."""
@@ -219,7 +220,8 @@ class Interpreter:
         if is_called("crm") and (status := self._run_with_tools(words)) is not None:
             return status
         match = self.tree.find(self.path, words)
-        if match.path == self.path and not match.used:
+        is_unknown_here = match.path == self.path and not match.used
+        if is_unknown_here:
             try:
                 match = self._find_at_root(match, words)
             except Refused:
@@ -500,7 +502,9 @@ def run_script(tree: Tree, options: Sequence[str], text: str, *, level: str = ""
     Uncommitted changes are committed at the end, as crm does.
     """
     interpreter = Interpreter(tree, options)
-    status = interpreter.change_level([level]) or interpreter.do(text)
+    status = interpreter.change_level([level])
+    if status == 0:
+        status = interpreter.do(text)
     if status == 0 and not interpreter.ended:
         status = interpreter._run_reporting_errors(interpreter.quit)
     return status

@@ -44,12 +44,11 @@ def _plan(session: Session) -> list[str]:
     """Return all actions after a commit; the cluster may still be busy with an earlier change."""
     wall = datetime.now().astimezone()
     already_planned = change.planned(session.base, wall)
-    return [
-        f"{step.sentence} (even without these changes)"
-        if step in already_planned
-        else step.sentence
-        for step in change.planned(session.document(), wall)
-    ] or ["The cluster would do nothing."]
+    sentences = []
+    for step in change.planned(session.document(), wall):
+        remark = " (even without these changes)" if step in already_planned else ""
+        sentences.append(step.sentence + remark)
+    return sentences or ["The cluster would do nothing."]
 
 
 def _build_proposal(session: Session) -> _Proposal:

@@ -135,7 +135,9 @@ class FileSource:
         except OSError as error:
             raise Failed(f"cannot write {self.path}: {error.strerror}") from error
 
-        if before is base:  # otherwise the next merge needs the text as it was read
+        # After a merge with a concurrent change, the next merge needs the text as it was read.
+        was_merged = before is not base
+        if not was_merged:
             self._text_as_read = text
         return version
 

@@ -312,7 +312,8 @@ class LiveSource:
             self._client.close()
             self._client = None
         if is_holder(self._name):
-            self._renew_lease(0 if isinstance(request, WaitIdle) else timeout_s or 0)
+            silence_s = 0.0 if isinstance(request, WaitIdle) else timeout_s or 0.0
+            self._renew_lease(silence_s)
         return self.client.call(request, self._progress, timeout_s)
 
     def _renew_lease(self, silence_s: float) -> None:
@@ -320,4 +321,5 @@ class LiveSource:
         if silence_s or time.monotonic() >= self._renewed_s + RENEWAL_S:
             with suppress(NoCluster):  # the node has stopped, and the request may not need it
                 self.client.call(RenewLease(self._name, int(silence_s * 1000)))
+            # After a renewal for a long silence, the next request renews the lease again at once.
             self._renewed_s = 0 if silence_s else time.monotonic()

@@ -166,6 +166,7 @@ def _marker() -> Path:
 def _process_start_time(pid: int) -> str:
     """Return the start time of process *pid*, to recognise a reused process id."""
     try:
+        # `starttime` is field 22, and the text after the process's name begins with field 3.
         return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[19]
     except (OSError, IndexError):
         return "?"

@@ -38,7 +38,8 @@ class PlannedStop(NamedTuple):
     @property
     def sentence(self) -> str:
         """Return the action in words."""
-        return f"{self.verb} {f'{self.resource} on ' if self.resource else ''}{self.node}"
+        place = f"{self.resource} on {self.node}" if self.resource else self.node
+        return f"{self.verb} {place}"
 
 
 def configuration() -> Cib:

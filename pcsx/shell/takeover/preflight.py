@@ -55,7 +55,7 @@ def check_cluster(
         *fencing.running_sbd(converted, runs_here=runs_sbd),
         *fencing.lost_quorum_device(ring, is_running=True),
     ]
-    lost = [*{finding.subject: finding for finding in lost}.values()]
+    lost = [*{finding.subject: finding for finding in lost}.values()]  # the last for each subject
 
     context.run.judge(
         [
@@ -165,10 +165,10 @@ def check_actions(context: Context, actions: Sequence[PlanStep]) -> Iterator[Fin
         text = f"pcsx would {action.sentence}"
         if not is_accepted:
             yield Finding.error("takeover-action", action.resource, text, hint=hint)
-        elif (warning := Finding.warning("takeover-action", action.resource, text)) not in (
-            run.findings
-        ):
-            yield warning
+        else:
+            warning = Finding.warning("takeover-action", action.resource, text)
+            if warning not in run.findings:
+                yield warning
 
 
 def warn_of_unreachable_nodes(context: Context) -> None:

@@ -126,7 +126,9 @@ def check_units(
     resources = {units[name]["Id"][0] for name in managed if name in units}
     for name in sorted({properties["Id"][0] for properties in units.values()} - {*manager.units}):
         is_running = units[name].get("ActiveState") not in _INACTIVE
-        if name not in resources and (not is_running or name.startswith(manager.prefix)):
+        is_helper = name.startswith(manager.prefix)
+        is_relevant = name in resources or (is_running and not is_helper)
+        if not is_relevant:
             continue
         if dependency := _find_dependency(units, name, _STOPPED_WITH, manager):
             yield _refusal(node, name, dependency, "would be stopped together with")

@@ -219,7 +219,8 @@ def _destroy_cluster(context: Context) -> None:
             reachable = [other for other in reachable if other != node]
 
     wait_until(lambda: _others(context, me) == [], IDLE_TIMEOUT_S)
-    left_behind = {*context.names} - {*reachable} | {*_others(context, me)}
+    unreachable = {*context.names} - {*reachable}
+    left_behind = unreachable | {*_others(context, me)}
     _warn_of_nodes(context, sorted(left_behind))
     client.call(Destroy(name))
 

@@ -360,8 +360,7 @@ def remove_device(run: Run, words: list[str]) -> None:
     if len(others) == len(quorum.inside):
         raise Failed("no quorum device is defined in this cluster")
     quorum.inside = others
-    if len(_ensure_section(root, "nodelist").inside) == 2 and "auto_tie_breaker" not in dict(
-        quorum.keys
-    ):
+    has_two_nodes = len(_ensure_section(root, "nodelist").inside) == 2
+    if has_two_nodes and "auto_tie_breaker" not in dict(quorum.keys):
         quorum.keys.append(("two_node", "1"))
     _write(run, path, root)

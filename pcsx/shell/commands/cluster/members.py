@@ -123,7 +123,8 @@ def token(run: Run, words: list[str]) -> None:
         pcsx cluster token revoke all
     """
     if words[:1] in (["list"], ["revoke"]):
-        (tokens.show if words[0] == "list" else tokens.revoke)(run, _client(run), words[1:])
+        subcommand = tokens.show if words[0] == "list" else tokens.revoke
+        subcommand(run, _client(run), words[1:])
         return
     milliseconds = parse_duration_ms(words[0]) if words else 3_600_000
     if milliseconds is None:
@@ -454,18 +455,19 @@ def link_remove(run: Run, words: list[str]) -> None:
     numbers = sorted(set(map(_parse_link_number, words)), reverse=True)
     client = _client(run)
     links = client.call(RingStatus())["links"]
-    if numbers[-1] >= links and run.is_settled(f"link {numbers[-1]} does not exist"):
+    lowest = numbers[-1]
+    highest = numbers[0]
+    if lowest >= links and run.is_settled(f"link {lowest} does not exist"):
         return
-    if numbers[0] >= links:
-        raise Failed(
-            *unknown("link", str(numbers[0]), hint=(f"The links are numbered 0 to {links - 1}."))
-        )
+    if highest >= links:
+        hint = f"The links are numbered 0 to {links - 1}."
+        raise Failed(*unknown("link", str(highest), hint=hint))
     if len(numbers) == links:
         raise Failed(
             "cannot remove all links, because at least one must remain",
             "First add another link: pcsx cluster link add NODE=ADDRESS...",
         )
-    for number in numbers:
+    for number in numbers:  # highest first, because a removal renumbers the links above it
         if run.acts(f"remove link {number}"):
             client.call(LinkChange("remove", number))
     run.mark_changed()

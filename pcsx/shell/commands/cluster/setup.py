@@ -217,11 +217,13 @@ def read_words(words: list[str], *, live: bool = False) -> corosync_conf.Setup:
 
 
 def _parse_nodes(words: list[str], *, live: bool) -> list[tuple[str, list[str]]]:
+    """Return each node with its addresses, from `NODE addr=ADDRESS...` or `NODE=ADDRESS,...`."""
     nodes: list[tuple[str, list[str]]] = []
     for word in words:
         key, equals, value = word.partition("=")
         if equals and key in corosync_conf.NODE_OPTIONS and nodes:
-            nodes[-1][1].append(value)
+            _name, addresses = nodes[-1]
+            addresses.append(value)
         elif equals and (nodes or live) and not value.strip():
             raise wrong_words(f"missing value of '{key}' option")
         elif equals and key not in corosync_conf.NODE_OPTIONS and (live or _is_address_list(value)):

@@ -229,14 +229,11 @@ def ring_rows(path: str, names: Mapping[str, str]) -> tuple[list[TakeoverRow], s
             continue
 
         for inner in section.inside:
-            why = "use a witness instead: pcsx quorum witness add" if inner.name == "device" else ""
-            rows.append(
-                TakeoverRow(
-                    f"{section.name}.{inner.name}",
-                    UNSUPPORTED,
-                    why or "pcsx monitors its own links",
-                )
-            )
+            if inner.name == "device":
+                why = "use a witness instead: pcsx quorum witness add"
+            else:
+                why = "pcsx monitors its own links"
+            rows.append(TakeoverRow(f"{section.name}.{inner.name}", UNSUPPORTED, why))
 
     nodes = [f"{name}={','.join(addresses)}" for name, addresses in nodes_of(root, names)]
     cluster = dict(_keys(sections.get("totem"))).get("cluster_name", "cluster")

@@ -193,7 +193,7 @@ def remove(run: Run, words: list[str]) -> None:
     """
     id = words[0]
     is_specified = len(words) > 1
-    if run.flag("all") == is_specified:
+    if run.flag("all") == is_specified:  # both, or neither
         raise args.wrong_words(
             f"specify one check from pcsx resource check list {id}, or use --all"
         )

@@ -300,8 +300,12 @@ def delete(run: Run, words: list[str]) -> None:
 
     def change(base: Cib) -> Cib:
         cib = base
-        for id in ids:  # a resource may have been deleted with an earlier one, such as its group
-            if read.kind_of(cib, id) is not None or read.kind_of(base, id) is None:
+        for id in ids:
+            # A resource may have been deleted with an earlier one, such as its group.
+            is_already_deleted = (
+                read.kind_of(cib, id) is None and read.kind_of(base, id) is not None
+            )
+            if not is_already_deleted:
                 deleted = deletion.delete(cib, id)
                 notes.extend(deleted.notes)
                 cib = deleted.cib

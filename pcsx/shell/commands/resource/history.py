@@ -137,7 +137,7 @@ def set_count(run: Run, words: list[str]) -> None:
         f"{entry['resource']}#{entry['operation']}_{entry['interval']}"
         for entry in failures(run.cib())
         if _is_of(entry["resource"], id) and entry["node"] == node
-        if entry["operation"] in (operation[:1] or [entry["operation"]])
+        if not operation or entry["operation"] == operation[0]
     ]
     if len(operation) == 2:
         keys = [f"{id}#{operation[0]}_{interval_ms_of({'interval': operation[1]})}"]

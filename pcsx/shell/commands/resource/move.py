@@ -143,7 +143,10 @@ def move(run: Run, words: list[str]) -> None:
     def require_moved() -> None:
         nodes = _current_nodes(run, id)
         _require_finished(run, id)
-        has_failed = (node not in nodes) if node else (nodes == sources and not has_arrived)
+        if node:
+            has_failed = node not in nodes
+        else:  # any other node will do, and it may have come back after running there
+            has_failed = nodes == sources and not has_arrived
         if has_failed and run.verification:  # the rollback reports where it ends up
             raise Failed(f"'{id}' did not move to {node or 'another node'}", f"pcsx why {id}")
         if has_failed and node:
@@ -412,7 +415,8 @@ def _parse_arguments(run: Run, words: list[str], *, lifetime: bool) -> tuple[str
     names, options = args.leading_and_pairs(words)
     if not names:
         raise wrong_words("must specify a resource to move/ban", hint=f"Usage: {run.usage}")
-    if len(names) > 2 or set(options) - ({"lifetime"} if lifetime else set()):
+    allowed_options = {"lifetime"} if lifetime else set()
+    if len(names) > 2 or set(options) - allowed_options:
         raise args.misused(run.usage)
 
     id = names[0]

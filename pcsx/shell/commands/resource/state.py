@@ -347,7 +347,8 @@ def clean_up(run: Run, request: Cleanup) -> None:
 def _warn_of_forgotten_resources(run: Run, cib: Cib, request: Cleanup) -> None:
     """Warn of each deleted but running resource that *request* makes the cluster forget."""
     histories = cib.tree.iterfind("status/node_state/lrm/lrm_resources/lrm_resource")
-    if {history.get("id") for history in histories} <= {*read.resource_ids(cib)}:
+    deleted_ids = {history.get("id") for history in histories} - {*read.resource_ids(cib)}
+    if not deleted_ids:
         return  # the scheduler is slow to load
     from pcsx.shell.output.running import read_now
     from pcsx.shell.sources.live import fail_counts

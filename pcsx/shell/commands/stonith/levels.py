@@ -147,6 +147,7 @@ def _useless_devices(cib: Cib, target: LevelTarget, ids: Sequence[str]) -> Itera
             why = "is configured only for other nodes. Check its pcmk_host_list and pcmk_host_map"
         else:
             usable_from = {*names} - {*device.banned}
+            # A device cannot fence a target if that is the only node that may run it.
             unfenceable = [name for name in targets if device.banned and usable_from <= {name}]
             why = "is banned from all other nodes"
 
@@ -182,9 +183,8 @@ def _parse_selection(run: Run, words: list[str]) -> tuple[LevelTarget | None, li
     targets = args.flat(parts.get("target"))
     if len(targets) > 1 or ("target" in parts and not targets):
         raise args.misused(run.usage)
-    return (LevelTarget.parse(targets[0]) if targets else None), _parse_devices(
-        args.flat(parts.get("stonith"))
-    )
+    target = LevelTarget.parse(targets[0]) if targets else None
+    return target, _parse_devices(args.flat(parts.get("stonith")))
 
 
 def _delete(run: Run, index: int, target: LevelTarget | None, devices: Sequence[str]) -> None:

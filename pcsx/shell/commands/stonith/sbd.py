@@ -138,7 +138,7 @@ def _variables_by_node(words: list[str], nodes: list[str]) -> dict[str, dict[str
 
     variables = {node: dict(options) for node in nodes}
     for node in nodes:
-        for scope in ("", node):
+        for scope in ("", node):  # first the paths for all nodes, which a node's own then replace
             for (name, owner), values in paths.items():
                 if owner == scope:
                     variables[node][name] = ";".join(values)

@@ -85,7 +85,8 @@ def _timeout_options(words: list[str]) -> list[str]:
             raise args.wrong_words(f"{name} must be between 1 and 3600 seconds, not '{text}'")
         seconds[name] = number
     watchdog_s = seconds.setdefault("watchdog-timeout", _WATCHDOG_S)
-    if seconds.setdefault("msgwait-timeout", 2 * watchdog_s) <= watchdog_s:
+    msgwait_s = seconds.setdefault("msgwait-timeout", 2 * watchdog_s)
+    if msgwait_s <= watchdog_s:
         raise args.wrong_words(f"msgwait-timeout must exceed watchdog-timeout ({watchdog_s})")
     return [word for name, value in seconds.items() for word in (_TIMEOUTS[name], str(value))]
 
