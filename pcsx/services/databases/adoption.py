@@ -367,18 +367,23 @@ class DatabaseAdoption:
             time.sleep(POLL_INTERVAL_S)
 
     def _find_unserved(self) -> Blocker | None:
-        if len(running := self._poll()[1]) < len(self._ids):
+        _, running = self._poll()
+        if len(running) < len(self._ids):
             return Blocker("the primary or its virtual IP has stopped again")
+
         for rsc in running:
             is_serving = rsc["role"] != "Promoted" or rsc.get("replica", {}).get("serves")
             if not is_serving or rsc.get("health_severity") == "critical":
                 return Blocker(f"the primary does not serve ({rsc.get('health', 'no report')})")
+
         address = f"{self._values['host']}:{self._values['port']}"
         check = Check(f"tcp://{address}", options=(("timeout", "2s"),))
-        # --force is for nodes that have no route to the clients' network.
-        result = (
-            None if self._run.force else probe_from_other_nodes(self._session, check, [self._node])
-        )
+
+        # Try from the other nodes, or else from the primary's. --force skips the others, for nodes
+        # that have no route to the clients' network.
+        result = None
+        if not self._run.force:
+            result = probe_from_other_nodes(self._session, check, [self._node])
         result = result or try_on_node(self._run, ConfiguredCheck("", "", check), self._node)
         if result.holds:
             return None

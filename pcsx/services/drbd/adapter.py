@@ -175,15 +175,16 @@ def _has_split_brain(kernel_log: str, mirror: _Mirror) -> bool:
 def _is_vital(instance: ObservedInstance, mirror: _Mirror) -> bool:
     """Return whether the peers would lose their data or DRBD 9's quorum if this node crashed."""
     # A primary whose disk has failed reads and writes through its peer.
-    if any(peer["role"] == "Primary" for peer in mirror.connected) and not any(
-        peer["peer-disk"] == "UpToDate" for peer in mirror.peer_devices
-    ):
+    has_primary_peer = any(peer["role"] == "Primary" for peer in mirror.connected)
+    if has_primary_peer and all(peer["peer-disk"] != "UpToDate" for peer in mirror.peer_devices):
         return True
+
     if "quorum" not in mirror.devices[0] or not mirror.connected:
         return False
     settings = _run(instance, "drbdsetup", "show", mirror.resource["name"])
     if not (quorum := re.search(r"^\s*quorum\s+(majority|all|\d+);", settings, re.MULTILINE)):
         return False
+
     voters = 1 + len(mirror.connections)
     needed = {"majority": voters // 2 + 1, "all": voters}.get(quorum[1]) or int(quorum[1])
-    return len(mirror.connected) < needed
+    return len(mirror.connected) < needed  # the votes that are left without this node

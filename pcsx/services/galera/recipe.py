@@ -72,7 +72,9 @@ class _Servers(RecipePart):
 
         for primitive in cib.tree.iterfind("configuration/resources//primitive"):
             if primitive.get("id") == f"{values['id']}-server":
-                return {"keeps_login": "" if values["monitor_user"] else "true", "socket": ""}, []
+                # The values are texts, in which "" means false.
+                keeps_login = "" if values["monitor_user"] else "true"
+                return {"keeps_login": keeps_login, "socket": ""}, []
         return {}, []
 
     def derive(self, values: Values) -> Values:

@@ -16,7 +16,8 @@ from pcsx.services.recipes.recipe import Recipe
 from pcsx.services.recipes.template import URL, Values, service_values
 from pcsx.services.virtual_ip.parts import VirtualAddress
 
-_SECTIONS: Final = ("frontend", "listen", "backend", "defaults", "global", "peers")
+_FRONTEND_SECTIONS: Final = ("frontend", "listen")
+_SECTIONS: Final = (*_FRONTEND_SECTIONS, "backend", "defaults", "global", "peers")
 
 _VALUES: Final = """ip: the virtual IP
     port=: the port to check; defaults to the first in haproxy.cfg. An empty value disables checks
@@ -25,15 +26,24 @@ _VALUES: Final = """ip: the virtual IP
     nic=: the interface for the virtual IP"""
 
 
+def _frontend_sections(node: MachineFacts) -> list[list[list[str]]]:
+    """Return the lines of each section that accepts connections, split into words."""
+    sections: list[list[list[str]]] = []
+    is_in_frontend = False
+    for words in map(str.split, node.lines(CONFIG)):
+        keyword = words[0]
+        if keyword in _SECTIONS:
+            is_in_frontend = keyword in _FRONTEND_SECTIONS
+            if is_in_frontend:
+                sections.append([])
+        if is_in_frontend:
+            sections[-1].append(words)
+    return sections
+
+
 def _frontends(node: MachineFacts, ip: str) -> Iterator[tuple[str, str]]:
     """Yield each port on which HAProxy listens at *ip*, with its monitor-uri if that is usable."""
-    sections: list[list[list[str]]] = [[[""]]]
-    for words in map(str.split, node.lines(CONFIG)):
-        if words[0] in _SECTIONS:
-            sections.append([])
-        sections[-1].append(words)
-
-    for lines in (lines for lines in sections if lines[0][0] in _SECTIONS[:2]):
+    for lines in _frontend_sections(node):
         settings = [words for words in lines if len(words) > 1]
         uri = next((words[1] for words in settings if words[0] == "monitor-uri"), "")
         # With `monitor fail`, the path reports dead backends, which a restart does not repair.
@@ -54,11 +64,11 @@ class _FrontendCheck(CheckPart):
 
     def defaults(self, values: Values, node: MachineFacts) -> Values:
         frontends = [
-            frontend
-            for frontend in _frontends(node, values["ip"])
-            if values["port"] in ("", frontend[0])
+            (port, uri)
+            for port, uri in _frontends(node, values["ip"])
+            if values["port"] in ("", port)
         ]
-        with_uri = [frontend for frontend in frontends if frontend[1]]
+        with_uri = [(port, uri) for port, uri in frontends if uri]
         port, uri = (with_uri or frontends or [("", "")])[0]
         return {"port": port, "uri": uri}
 

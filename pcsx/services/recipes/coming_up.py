@@ -53,9 +53,14 @@ class ComingUp:
 
     def _wait_until_up(self) -> None:
         wait_only_for_affected(self._run, self._run.wanted)
-        while not (self._poll() and not self._unpromoted()) and not self._fail_count:
+        while True:
+            is_idle = self._poll()
+            if (is_idle and not self._unpromoted()) or self._fail_count:
+                break
             self._pause_or_time_out(self._unpromoted() or ["the service is still starting"])
         wait_for_wanted(self._run, time.monotonic() - self._started_at_s)
+
+        # Now wait for the promotions and the health checks. Any further failure is an error.
         self._poll()
         earlier_fail_count = self._fail_count
         while True:
@@ -66,6 +71,7 @@ class ComingUp:
             if not pending:
                 break
             self._pause_or_time_out(pending)
+
         if self._run.changed and any(
             unit_of_resource(rsc.agent, rsc.id) for rsc in self._instances
         ):

@@ -49,6 +49,8 @@ class NodeSurvey:
         """Return all values, and an error for each default on which the nodes disagree."""
         values = self._recipe.with_defaults(given)
         defaults_by_node = self._query_all(partial(self._read_defaults, dict(values)))
+
+        # In reverse, so that the first node's defaults win.
         for node_defaults in reversed(defaults_by_node.values()):
             values |= {name: value for name, value in node_defaults.items() if name not in given}
 

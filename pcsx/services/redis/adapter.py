@@ -37,12 +37,14 @@ def observe(instance: ObservedInstance) -> AgentHealth:
     """Return the state of the server that `ocf:heartbeat:redis` runs."""
     params = instance.params
     default = "/etc/redis.conf" if os.path.isfile("/etc/redis.conf") else "/etc/redis/redis.conf"
-    settings = read_settings(config := params.get("config", default))
+    config = params.get("config", default)
+    settings = read_settings(config)
     path = f"{params.get('rundir', '/var/run/redis')}/{params.get('socket_name', 'redis.sock')}"
 
     # Without the socket, which systemd may have deleted, the agent cannot control the server.
     try:
-        info = (client := LocalClient(settings, "", path)).info()
+        client = LocalClient(settings, "", path)
+        info = client.info()
         health = describe_server(info, client)
     except (NoAnswer, Rejected) as error:
         # Such a server is alive, so the agent's failing monitor must not get it stopped.
@@ -51,9 +53,9 @@ def observe(instance: ObservedInstance) -> AgentHealth:
 
     if (info["role"] == "master") != instance.is_promoted:
         return health.with_replica({"serves": False, "is_current": False})
+
     # A link through a firewall that drops packets stays up for a minute, but the pings stop.
     ping_s = int(value_of(settings, "repl-ping-replica-period", "10"))
-
     if int(info.get("master_last_io_seconds_ago", 0)) > ping_s + 2:
         health = health.plus(warning("receives nothing from its primary"))
         health = health.with_replica({"is_current": False})

@@ -176,12 +176,12 @@ def _tokens(xml: str) -> Iterator[str]:
 
 def compact_xml(xml: str) -> str:
     """Return well-formed *xml* as one line."""
-    return "".join(
-        re.sub(
-            _LINE_BREAK, _escape, re.sub(r"\s*[\t\n]\s*", " ", token) if token[0] == "<" else token
-        )
-        for token in _tokens(xml.replace("\r\n", "\n").removeprefix("\ufeff"))
-    )
+    parts = []
+    for token in _tokens(xml.replace("\r\n", "\n").removeprefix("\ufeff")):
+        # In a tag, newlines and tabs become spaces. All other line breaks are escaped.
+        text = re.sub(r"\s*[\t\n]\s*", " ", token) if token[0] == "<" else token
+        parts.append(re.sub(_LINE_BREAK, _escape, text))
+    return "".join(parts)
 
 
 def _escape(character: re.Match[str]) -> str:

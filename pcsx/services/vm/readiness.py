@@ -41,10 +41,14 @@ def virtual_domain_remote_uri(params: Params) -> str:
     local = re.fullmatch(r"(.*)://[^/:]*(:?\d*)/(.*)", params.get("hypervisor") or LOCAL_URI)
     if local is None:
         return ""
-    transport = params.get("migration_transport")
-    user = params.get("migration_user")
-    host = f"{f'{user}@' if user else ''}%n{params.get('migration_network_suffix', '')}"
-    return f"{local[1]}{f'+{transport}' if transport else ''}://{host}{local[2]}/{local[3]}"
+
+    scheme, port, path = local.groups()
+    if transport := params.get("migration_transport"):
+        scheme += f"+{transport}"
+    host = "%n" + params.get("migration_network_suffix", "")
+    if user := params.get("migration_user"):
+        host = f"{user}@{host}"
+    return f"{scheme}://{host}{port}/{path}"
 
 
 def storage_and_network(node: MachineFacts, domain: GuestDomain) -> Iterator[Unmet]:
@@ -134,9 +138,8 @@ def hypervisor(node: MachineFacts, domain: GuestDomain, uri: str) -> Iterator[Un
     kinds = (("network", "net", domain.networks), ("storage pool", "pool", domain.pools))
     for kind, prefix, names in kinds:
         for name in names:
-            if name not in map(
-                str.strip, node.virsh(uri, f"{prefix}-list", "--name").out.splitlines()
-            ):
+            active = node.virsh(uri, f"{prefix}-list", "--name").out.splitlines()
+            if name not in map(str.strip, active):
                 fix = "\n".join(
                     f"virsh {prefix}-{verb} {shlex.quote(name)}" for verb in ("start", "autostart")
                 )

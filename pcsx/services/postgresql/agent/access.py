@@ -133,7 +133,8 @@ def _explain_database(
     read_only: Mapping[tuple[str, str], str],
 ) -> str:
     """Return why no role can write; empty if one can, or if no role is meant for clients yet."""
-    reasons = []
+    of_admitted: list[str] = []
+    of_others: list[str] = []
     for role in roles:
         methods = {*_list_methods(rules, database.name, role.name)}
         needs_password = methods.issubset(_PASSWORD_METHODS)
@@ -143,22 +144,25 @@ def _explain_database(
         scopes = ((database.oid, role.oid), (_ANY, role.oid), (database.oid, _ANY), (_ANY, _ANY))
         default = next(read_only[scope] for scope in scopes if scope in read_only)
         has_grant = database.grantees is None or role.name in database.grantees
+        is_at_limit = (database.is_full or role.is_full) and not role.is_superuser
         refusals = {
             "it does not allow connections": not database.allows_connections,
             "pg_hba.conf admits no remote client": not methods,
             f"the role {role.name} cannot log in": not role.can_log_in,
             f"the password of {role.name} has expired": needs_password and role.is_expired,
             f"the role {role.name} lacks CONNECT": not has_grant,
-            "a connection limit is reached": (database.is_full or role.is_full)
-            and not role.is_superuser,
+            "a connection limit is reached": is_at_limit,
             f"{READ_ONLY} is on": default.lower().startswith(("on", "t", "y", "1")),
         }
 
         if not any(refusals.values()):
             return ""
-        reasons.append((not methods, next(text for text in refusals if refusals[text])))
+        reasons = of_admitted if methods else of_others
+        reasons.append(next(text for text in refusals if refusals[text]))
+
     # A role that pg_hba.conf admits is more likely to be the application's.
-    return min(reasons, key=lambda reason: reason[0])[1] if reasons else ""
+    reasons = of_admitted or of_others
+    return reasons[0] if reasons else ""
 
 
 def _is_remote(rule: _Rule) -> bool:
@@ -178,6 +182,8 @@ def _list_methods(rules: Sequence[_Rule], database: str, role: str) -> Iterator[
             if {"all", database} & {*rule.databases} and {"all", role} & {*rule.users}:
                 rejected.add((rule.kind, rule.address))
         elif _may_match(rule.databases, database) and _may_match(rule.users, role):
+            # An earlier `reject` hides this rule if it covers the same or all addresses, for the
+            # same or all kinds of TCP connections.
             wider = ("all", rule.address, "::/::" if ":" in rule.address else "0.0.0.0/0.0.0.0")
             if rejected.isdisjoint((kind, net) for kind in ("host", rule.kind) for net in wider):
                 yield rule.method

@@ -203,9 +203,11 @@ class Agent:
             score, health = self._check_with_retry(
                 lambda: self.replica.check(may_act=not is_probe), FAILED
             )
-            if score and not is_probe and (fault := self.commits.check_replica()).severity:
-                score = min(score, SCORE_PAUSED)
-                health = health.plus(fault)
+            if score and not is_probe:
+                fault = self.commits.check_replica()
+                if fault.severity:
+                    score = min(score, SCORE_PAUSED)
+                    health = health.plus(fault)
             self._report(score, health, is_probe=is_probe)
             return OK
 
@@ -223,17 +225,17 @@ class Agent:
             self.inspection.forget()
         elif not self.rebuild.is_running():
             disks = [] if Condition.LOW_SPACE in health.conditions else check_disks(self.server)
-            health = health.plus(warning(*disks), inspected := self.inspection.health())
-            if (
-                score
-                and not self._is_primary()
-                and not (inspected.replica or {}).get("serves", True)
-            ):
+            inspected = self.inspection.health()
+            health = health.plus(warning(*disks), inspected)
+
+            serves_clients = (inspected.replica or {}).get("serves", True)
+            if score and not self._is_primary() and not serves_clients:
                 score = min(score, SCORE_PAUSED)  # a switchover to it would lock the clients out
             if disks and self._is_primary() and check_disks(self.server, NO_SPACE_BYTES):
                 health = health.plus(critical("is refusing writes that need more space"))
-        # Its promotion would destroy the slot on every node, so a switchover must be forced, and a
-        # failover prefers a replica that has the slot.
+
+        # A replica that lacks a failover slot gets a lower score. Its promotion would destroy the
+        # slot on every node, so a switchover must be forced, and a failover prefers another one.
         if score == SCORE and UserSlots(self.server, self.cluster).missing():
             score = SCORE_LAGGING
         self.cluster.report(score, health)
@@ -257,10 +259,9 @@ class Agent:
         except ActionFailed as error:
             if reason := explain_busy(self.server, str(error)):
                 # A stop would disconnect its clients, or restart the recovery from the beginning.
-                score, role = (
-                    (None, "replica") if failure_code == FAILED else (PRIMARY_SCORE, "primary")
-                )
-                return score, warning(role, reason)
+                if failure_code == FAILED:
+                    return None, warning("replica", reason)
+                return PRIMARY_SCORE, warning("primary", reason)
             raise ActionFailed(str(error), failure_code) from None
 
     def _is_responding_or_down(self) -> bool:

@@ -172,10 +172,16 @@ class WalArchive:
             write(self._archived_to, lsn)
 
     def _query_archived_lsn(self, primary: str) -> int:
+        """Return the start of the oldest segment that *primary* may not have archived."""
         (flushed, segment_bytes), (oldest, retained) = self._peers.ask(primary, *_UNARCHIVED)
-        limits = [lsn_of(flushed), *([lsn_of(retained)] if retained else [])]
-        limits += [parse_segment(f"00000000{oldest}", int(segment_bytes)).lsn] if oldest else []
-        return min(limits) - min(limits) % int(segment_bytes)
+        size = int(segment_bytes)
+
+        lsn = lsn_of(flushed)
+        if retained:
+            lsn = min(lsn, lsn_of(retained))
+        if oldest:  # a segment's name without its timeline
+            lsn = min(lsn, parse_segment(f"00000000{oldest}", size).lsn)
+        return lsn - lsn % size
 
     def prepare_promotion(self, fork: WalPoint, former_primary: str) -> None:
         """Record the former primary, and the LSN from which this server must archive."""
@@ -295,7 +301,8 @@ class WalArchive:
         self._add_to_list((done & set(os.listdir(self._wal))) - set(self._queued_files()))
 
     def _add_to_list(self, names: Collection[str]) -> None:
-        listed = read(file := f"{self._server.data}/{ARCHIVED_LIST}").split()
+        file = f"{self._server.data}/{ARCHIVED_LIST}"
+        listed = read(file).split()
         if new := sorted(set(names) - set(listed)):
             write(file, "\n".join([*listed, *new][-_LISTED_MAX:]))
 
@@ -353,7 +360,10 @@ class WalArchive:
             if not os.path.exists(f"{self._queue}/{name}"):
                 fix = "take a base backup, and then remove the file's link from the archive queue"
                 write(self._error, f"the WAL file {name} has been lost; {fix}")
-            elif self._archive(command, name) or (restore and self._is_restorable(restore, name)):
+                continue
+
+            is_archived = self._archive(command, name)
+            if is_archived or (restore and self._is_restorable(restore, name)):
                 self._dequeue([name])
             else:
                 write(self._error, f"archive_command is failing for {name}{hint}")

@@ -138,22 +138,30 @@ class PromotionCandidate:
         answers = self._peers.survey([self._me, *self._cluster.addresses], is_enough)
         survey = self._with_histories(self._classify(record, answers))
         survey = survey._replace(unverified=unverified)
-        if record is not None:
-            survey = survey._replace(required=required_position(self._cluster, record))
-        if record is not None and election.find_unrecorded_timeline(record, survey):
+        if record is None:
+            return survey
+
+        survey = survey._replace(required=required_position(self._cluster, record))
+        if election.find_unrecorded_timeline(record, survey):
             # A forced promotion may have given that timeline up while its server was down.
             survey = survey._replace(stray_timeline=self._cluster.stray_timeline(record.system))
-        if record is not None and len(record.replicas) > 1:
-            is_certain = election.assess(record, survey, self._me).basis
-            return survey if is_certain else survey._replace(quorum=self._cluster.quorum(record))
+
+        # Ask the cluster for the recorded quorum only if the default of 1 allows no promotion.
+        if len(record.replicas) > 1 and not election.assess(record, survey, self._me).basis:
+            survey = survey._replace(quorum=self._cluster.quorum(record))
         return survey
 
     def _classify(
         self, record: DatabaseRecord | None, answers: Mapping[str, WalPosition]
     ) -> ServerSurvey:
         """Drop the servers of other databases, and separate those that are still replaying WAL."""
-        own = answers.get(self._me)
-        system = record.system if record else own.system if own else ""
+        if record:
+            system = record.system
+        elif own := answers.get(self._me):
+            system = own.system
+        else:
+            system = ""
+
         answers = {node: answer for node, answer in answers.items() if answer.system == system}
         replaying: dict[str, WalPosition | None] = {
             node: None for node, fault in self._peers.faults.items() if _STARTING.search(fault)
@@ -208,12 +216,12 @@ class PromotionCandidate:
     def _should_wait(self, record: DatabaseRecord | None, candidacy: Candidacy) -> bool:
         """Return whether a running server that has not responded yet could save commits."""
         replicas = set(candidacy.survey.seen) - {record.primary if record else ""}
-        if candidacy.basis == election.SYNCHRONOUS or (
-            candidacy.basis == election.FROM_PRIMARY
-            and record is not None
-            and rules.has_all_commits(record, replicas)
-        ):
+        if candidacy.basis == election.SYNCHRONOUS:
             return False
+        is_from_primary = candidacy.basis == election.FROM_PRIMARY
+        if is_from_primary and record is not None and rules.has_all_commits(record, replicas):
+            return False
+
         slow = self._peers.silent | set(candidacy.survey.replaying)
         return bool(slow & self._cluster.running_nodes())
 

@@ -183,9 +183,8 @@ class Cluster:
         def notified_nodes(name: str) -> Nodes:
             return frozenset(get_parameter(f"CRM_meta_notify_{name}_uname").split())
 
-        return ((notified_nodes("active") - notified_nodes("stop")) | notified_nodes("start")) - {
-            self._node
-        }
+        staying = notified_nodes("active") - notified_nodes("stop")
+        return (staying | notified_nodes("start")) - {self._node}
 
     def requests(self) -> Requests:
         """Return the administrators' requests for all nodes."""
@@ -284,8 +283,8 @@ class Cluster:
 
     def report(self, score: int | None, health: AgentHealth) -> None:
         """Mark the resource as started, and send its promotion score and health message."""
-        # The score says whether the election would accept this server, so it stands for the
-        # contract, unless *health* knows better.
+        # A score means that the election would accept this server, so by default it counts as
+        # serving and current. The replica state in *health* overrides that.
         is_usable = score is not None or Condition.FOLLOWING in health.conditions
         policy = read_policy()
         is_strict = get_parameter("mode") == "strict"

@@ -80,8 +80,11 @@ class CommitWatch:
         self._job = BackgroundJob(cluster.run_file("disk-test"))
         self._disk_error = cluster.run_file("disk-error")
 
-    def _age_of(self, name: str, value: str | None = None) -> float:
-        """Return for how long *name* has had *value*, by default its last one; 0 if it is empty."""
+    def _track(self, name: str, value: str | None = None) -> float:
+        """Store *value* under *name*; return for how long it has been the same, or 0 if empty.
+
+        Without *value*, only read the age of the last one. The values outlive this call.
+        """
         file = self._cluster.run_file(f"since-{name}")
         now_s = time.monotonic()
         with as_caller():
@@ -98,14 +101,16 @@ class CommitWatch:
         with as_caller():
             if not self._job.is_running():
                 # After a slow test, skip one. Otherwise no monitor would get to do its other work.
-                if self._age_of("test"):
-                    return self._age_of("test", "")
-                self._age_of("test", "running")
+                if self._track("test"):
+                    self._track("test", "")
+                    return 0
+                self._track("test", "running")
                 with open(self._disk_error, "wb", buffering=0) as errors:
                     self._job.start(lambda: errors.write(self._write_to_disks().encode()))
                 if wait(lambda: not self._job.is_running(), BOUND_S):
-                    return self._age_of("test", "")
-        return self._age_of("test")
+                    self._track("test", "")
+                    return 0
+        return self._track("test")
 
     def _write_to_disks(self) -> str:
         self._server.parameters.drop_privileges()
@@ -134,7 +139,9 @@ class CommitWatch:
 
     def is_disk_hung(self, seconds: float) -> bool:
         """Return whether a write to the disks takes longer than *seconds*."""
-        self._age_of("test", None if self._is_testing() else "")
+        if not self._is_testing():
+            self._track("test", "")
+
         hanging_s = self.test_disks()
         return bool(hanging_s) and not wait(lambda: not self._is_testing(), seconds - hanging_s)
 
@@ -180,17 +187,20 @@ class CommitWatch:
     def check_primary(self, hanging_s: float = 0) -> AgentHealth:
         """Return whether clients can commit. Raise `ActionFailed` if a failover would help them."""
         activity, faults = self._observe()
-        stall = None  # a server that does not respond is as it was before
+        # The stall is tracked by the flushed position, so its age is the time without a flush.
+        # "" ends it. None leaves it as it was, for a server that does not respond.
+        stall = None
         if activity is not None:
-            is_waiting = "t" in (activity.waits_for_wal, hanging_s and activity.waits_for_io)
+            waits_for_hung_disk = hanging_s and activity.waits_for_io == "t"
+            is_waiting = activity.waits_for_wal == "t" or waits_for_hung_disk
             stall = activity.flushed if is_waiting else ""
-            if (waited_s := self._age_of("commit", activity.oldest_commit)) >= BOUND_S:
+            if (waited_s := self._track("commit", activity.oldest_commit)) >= BOUND_S:
                 faults.append(f"a commit has been waiting for a replica for {_rounded(waited_s)}")
-        elif hanging_s and not self._age_of("stall"):
+        elif hanging_s and not self._track("stall"):
             stall = "unknown"
 
-        stalled_s = self._age_of("stall", stall)
-        idle_s = self._age_of("flush", activity.flushed if activity else None)
+        stalled_s = self._track("stall", stall)
+        idle_s = self._track("flush", activity.flushed if activity else None)
         disk = self.disk_fault(hanging_s)
         if stalled_s >= BOUND_S and (activity or hanging_s):
             faults.append(self._judge_stall(stalled_s))

@@ -4,6 +4,9 @@ In order of increasing precedence, the sources are the administrator's files, `A
 the cluster's `settings`. The agent keeps the last version of each that PostgreSQL accepted, and
 uses it while the current one has an error. Otherwise a typo would keep every server from starting,
 and would keep a running one from reloading its `primary_conninfo` and `synchronous_standby_names`.
+
+The *given* settings and rules are the resource's parameters `settings` and `hba`, as this call of
+the agent received them. They may be newer than the accepted ones.
 """
 
 from __future__ import annotations
@@ -88,12 +91,15 @@ class ServerConfiguration:
 
     def given_changes(self) -> dict[str, str]:
         """Return the parameters that the settings of this call would change."""
-        if self.accepted(_PROCESSED_CHECKSUM) == self.given_checksum or not self.has_accepted(
-            FILES
-        ):
+        if self._is_given_processed() or not self.has_accepted(FILES):
             return {}
         after = _parse(_join_sources(self._accepted_sources() | {CLUSTER: _cluster_lines()}))
         return dict(sorted(after.items() - self.values().items()))
+
+    def _is_given_processed(self) -> bool:
+        """Return whether the last `apply` had the same settings and rules as this call."""
+        processed = read_exactly(f"{self._accepted_dir}/{_PROCESSED_CHECKSUM}")
+        return processed == self.given_checksum
 
     def current_lines(self) -> list[ConfigLine]:
         """Return the administrator's files and `ALTER SYSTEM` as they are now."""
@@ -176,26 +182,37 @@ class ServerConfiguration:
         rejected = []
         for source in changed:
             # Check each source separately, so that an error in one does not hide or block another.
-            if error := self.preflight.check_syntax(current[source]) if current[source] else "":
+            lines = current[source]
+            error = self.preflight.check_syntax(lines) if lines else ""
+            if error:
                 self.errors.append(error)
                 rejected.append(source)
             else:
-                replace_durably(f"{self._accepted_dir}/{source}", _to_text(current[source]))
+                replace_durably(f"{self._accepted_dir}/{source}", _to_text(lines))
         return rejected
 
     def _write_auto_file(self, keep: Collection[str], *, is_rejected: bool) -> bool:
-        current = text = read_exactly(self._auto_file)
+        """Bring postgresql.auto.conf up to date; return whether it changed."""
+        current = read_exactly(self._auto_file)
         rejected_copy = f"{self._parameters.state_dir}/{ALTER_SYSTEM}.rejected"
+
+        # PostgreSQL always reads this file, so the only way to avoid it is to replace it.
         if is_rejected:
-            # PostgreSQL always reads this file, so the only way to avoid it is to replace it.
             replace_durably(rejected_copy, current)
             text = self.accepted(ALTER_SYSTEM)
-        text = comment_out(text, {*RESERVED, *parse_file(self.accepted(CLUSTER))} - set(keep))
-        text = with_timeline_filter(text)
+        else:
+            text = current
+
+        # Every later call reports the replacement too, until the administrator removes the copy.
         if os.path.exists(rejected_copy):
             self.errors.append(f"{ALTER_SYSTEM} was replaced; review and remove {rejected_copy}")
+
+        managed_names = {*RESERVED, *parse_file(self.accepted(CLUSTER))}
+        text = comment_out(text, managed_names - set(keep))
+        text = with_timeline_filter(text)
         if text == current:
             return False
+
         replace_durably(self._auto_file, text)
         self._accept({ALTER_SYSTEM: self._current_sources()[ALTER_SYSTEM]})
         return True
@@ -229,25 +246,32 @@ class ServerConfiguration:
         )
 
     def _apply_hba(self) -> bool:
+        """Add the cluster's rules to pg_hba.conf; return whether the server must reload."""
         path = self.hba_path(self.values())
         fallback = f"{self._accepted_dir}/{HBA}"
         current = read_exactly(path)
         wanted, error = self._checked_hba(path, current)
-        is_changed = False
-        # An editor may have saved the file during the check, and its version must not be lost.
+
+        # Write only if the file is still as it was checked: an editor may have saved it meanwhile.
+        must_reload = False
         if not error and read_exactly(path) == current:
             try:
-                is_changed = replace_durably(path, wanted)
+                must_reload = replace_durably(path, wanted)
             except PermissionError:
                 error = f"{self._parameters.account.pw_name} cannot add rules to {path}"
             else:
                 is_running_on_fallback = fallback in read_exactly(self._parameters.options_file)
-                is_changed |= replace_durably(fallback, wanted) and is_running_on_fallback
+                has_fallback_changed = replace_durably(fallback, wanted)
+                if has_fallback_changed and is_running_on_fallback:
+                    must_reload = True
+
         if error:
             self.errors.append(error)
-        is_broken = error and self.has_accepted(HBA) and self._hba_error(path, current)
-        self.fallback_hba = fallback if is_broken else ""
-        return is_changed
+
+        # The error may be in the cluster's rules. Fall back only if the file itself is broken.
+        needs_fallback = error and self.has_accepted(HBA) and self._hba_error(path, current)
+        self.fallback_hba = fallback if needs_fallback else ""
+        return must_reload
 
     def _checked_hba(self, path: str, current: str) -> tuple[str, str]:
         """Return *current* with the cluster's block, and any error in the result."""
@@ -270,9 +294,7 @@ class ServerConfiguration:
 
         Settings that the cluster has already stored pass, because the server starts despite them.
         """
-        if self.accepted(_PROCESSED_CHECKSUM) == self.given_checksum or not (
-            get_parameter("settings") or get_parameter("hba")
-        ):
+        if self._is_given_processed() or not (get_parameter("settings") or get_parameter("hba")):
             return ""
 
         try:

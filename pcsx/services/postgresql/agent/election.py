@@ -68,17 +68,19 @@ def assess(record: DatabaseRecord | None, survey: ServerSurvey, me: str) -> Prom
     if me not in seen:
         return PromotionVerdict(obstacle="has not replayed its WAL yet")
 
-    ordered = find_unrecorded_timeline(record, survey)
+    unrecorded_timeline = find_unrecorded_timeline(record, survey)
     # Against an outdated record, the servers with the newest commits would look as if they had
     # been promoted manually, and a former primary would win.
-    history = record._replace(timeline=ordered) if record and ordered else record
+    history = (
+        record._replace(timeline=unrecorded_timeline) if record and unrecorded_timeline else record
+    )
     trusted = {node: seen[node] for node in seen if _is_trusted(node, history, survey)}
     source = _choose_source(seen, trusted, me)
 
     absent = sorted(survey.unverified - set(seen))
     # An outdated record does not say which servers have all commits, and a restored one may be
     # outdated without any of the responding servers knowing it.
-    basis = "" if ordered or absent else _find_basis(record, survey, trusted)
+    basis = "" if unrecorded_timeline or absent else _find_basis(record, survey, trusted)
 
     for node, progress in sorted(survey.replaying.items()):
         is_ahead = progress is not None and progress.position > seen[source].position
@@ -89,10 +91,10 @@ def assess(record: DatabaseRecord | None, survey: ServerSurvey, me: str) -> Prom
 
     if record is None:
         obstacle = "cannot be promoted, because the cluster has no record of this database"
-    elif ordered:
+    elif unrecorded_timeline:
         obstacle = (
             f"cannot be promoted, because the cluster's record (timeline {record.timeline}) is "
-            f"older than the servers' data (timeline {ordered})"
+            f"older than the servers' data (timeline {unrecorded_timeline})"
         )
     elif me not in trusted:
         obstacle = (
@@ -115,7 +117,7 @@ def assess(record: DatabaseRecord | None, survey: ServerSurvey, me: str) -> Prom
 
     # What a forced promotion would give up, for its preview.
     abandoned = frozenset(node for node in trusted if _has_extra_wal(seen[node], seen[source]))
-    newest = rules.most_advanced_node(trusted, "") if ordered and trusted else ""
+    newest = rules.most_advanced_node(trusted, "") if unrecorded_timeline and trusted else ""
     return PromotionVerdict(obstacle=obstacle, source=source, abandoned=abandoned, newest=newest)
 
 
@@ -136,7 +138,7 @@ def _is_trusted(node: str, record: DatabaseRecord | None, survey: ServerSurvey) 
     wal = survey.seen[node]
     if record is None:
         return True
-    if 0 < record.timeline < wal.timeline:
+    if record.timeline > 0 and wal.timeline > record.timeline:
         return False  # a manually promoted server has the newest timeline, and would always win
     if not wal.is_unordered:
         return True
@@ -159,11 +161,12 @@ def _choose_source(
     own = seen[me]
     if own.is_unordered and me not in trusted:
         return me
-    candidates = (
-        trusted
-        if me in trusted
-        else {node: wal for node, wal in seen.items() if not wal.is_unordered}
-    )
+
+    if me in trusted:
+        candidates = trusted
+    else:
+        candidates = {node: wal for node, wal in seen.items() if not wal.is_unordered}
+
     reachable = {
         node: wal
         for node, wal in candidates.items()
@@ -218,12 +221,10 @@ def _describe_missing(
     if record.is_async:
         text += "; the replicas were further behind than maximum_lag_on_failover allows"
     for node in sorted({record.primary, *record.replicas} & set(survey.seen) - covered):
-        fault = (
-            ("has less WAL than before")
-            if node in trusted
-            else ("ran as a primary without being promoted by the cluster")
-        )
-        text += f"; {node} {fault}"
+        if node in trusted:
+            text += f"; {node} has less WAL than before"
+        else:
+            text += f"; {node} ran as a primary without being promoted by the cluster"
     return text
 
 

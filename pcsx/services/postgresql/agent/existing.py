@@ -89,9 +89,8 @@ def _ask_running_server(
         ) from None
 
     running = {name: value for name, source, _, value in rows if source != "client"}
-    if os.path.realpath(config := running["config_file"]) != os.path.realpath(
-        server.parameters.config
-    ):
+    config = running["config_file"]
+    if os.path.realpath(config) != os.path.realpath(server.parameters.config):
         raise ActionFailed(f"the server uses another configuration file; add config={config}")
     if not get_parameter("port") and running["port"] != server.parameters.port:
         raise ActionFailed(f"the server uses another port; add port={running['port']}")
@@ -112,7 +111,10 @@ def _ask_running_server(
     report["errors"] += _check_way_back(server, running, configured)
     if (lockout := judge_access(server.sql(ACCESS_QUERY)[0], configured)).text:
         text = f"{lockout.text}; if that is intended, add ignore_databases="
-        (report["errors"] if lockout.is_total else report["leftovers"]).append(text)
+        if lockout.is_total:
+            report["errors"].append(text)
+        else:
+            report["leftovers"].append(text)
     return running
 
 
@@ -172,7 +174,8 @@ def _list_changes(
 ) -> Iterator[str]:
     defaults, enforced = server.split_settings(server.format_settings())
     after = {name: configured.get(name, value) for name, value in defaults.items()} | enforced
-    # PostgreSQL spells a value in its own way, and so would seem to change what the files set.
+    # Skip what the files set and the agent keeps. PostgreSQL spells a running value in its own
+    # way, so it would seem to change.
     kept = {*configured} - {"listen_addresses", *enforced}
     if not server.is_replica():
         after |= {name: "" for name in RECOVERY_LEFTOVERS if name in configured}

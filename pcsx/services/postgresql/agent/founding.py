@@ -44,7 +44,7 @@ def check_node(server: LocalServer, cluster: Cluster, record: DatabaseRecord | N
             NOT_INSTALLED,
         )
 
-    # A running server is asked too, before a change of its port restarts it.
+    # A running server is asked too, before a change of its port restarts it. Its port is in line 4.
     own_port = read(f"{data}/postmaster.pid").split("\n")[3:4] if server.postmaster() else []
     port = int(parameters.port)
     if own_port != [str(port)] and _is_port_in_use(port):
@@ -74,11 +74,14 @@ def _check_first_start(server: LocalServer) -> None:
         values = parse_file("\n".join(line.text for line in lines))
         # Any node can become the primary, and the adoption restarts each existing standby.
         is_standby = server.is_replica() and not server.was_managed()
-        if error := configuration.startup_error(lines) if is_standby else unmet_requirement(values):
+        error = configuration.startup_error(lines) if is_standby else unmet_requirement(values)
+        if error:
             raise ActionFailed(error, NOT_INSTALLED)
+
         path = configuration.hba_path(values)
         if not has_replication_rules([*decode_rules(get_parameter("hba")), *rules_in(read(path))]):
             raise ActionFailed(f"add these lines to {path}: {'; '.join(ACCESS)}", NOT_INSTALLED)
+
     is_former_replica = server.is_replica() and server.was_managed()
     is_adopted = parameters.node == parameters.first and server.has_data() and not is_former_replica
     if is_adopted and (error := adoption_error(server)):
@@ -123,11 +126,9 @@ def _check_data(server: LocalServer, cluster: Cluster, record: DatabaseRecord | 
         # Keep a replica of an earlier cluster; an administrator then chooses the primary. Any other
         # standby is compared with the record, once there is one.
         is_kept = parameters.node == parameters.first or server.was_managed() or server.is_replica()
-        fault = (
-            ""
-            if is_kept
-            else (f"contains a database, but the cluster's database is on {parameters.first}")
-        )
+        fault = ""
+        if not is_kept:
+            fault = f"contains a database, but the cluster's database is on {parameters.first}"
 
     if fault:
         stop = "stop its server, and " if server.postmaster() else ""

@@ -145,7 +145,8 @@ class Inspection:
         )
 
     def _is_due(self) -> bool:
-        return not 0 <= time.time() - os.stat(self._result_file).st_mtime < INTERVAL_S
+        age_s = time.time() - os.stat(self._result_file).st_mtime
+        return age_s < 0 or age_s >= INTERVAL_S  # negative if the clock was set back
 
     def _build_report(
         self, values: dict[str, str], running: dict[str, str], pending: list[str]
@@ -159,7 +160,8 @@ class Inspection:
         fallback_error = ""
         if server.is_marked(FALLBACK):
             error = read(f"{server.state_dir}/{FALLBACK}")
-            errors.append(fallback_error := f"{STARTED_WITH_PREVIOUS.wording()} ({error})")
+            fallback_error = f"{STARTED_WITH_PREVIOUS.wording()} ({error})"
+            errors.append(fallback_error)
         elif pending or not server.previous_values.is_current():
             with contextlib.suppress(OSError):  # a full disk must not end the inspection
                 if error := configuration.startup_error(configuration.accepted_lines()):
@@ -225,7 +227,9 @@ class Inspection:
         listening = values.get("listen_addresses", "*")
         if not (addresses := split_addresses(listening) - LOOPBACK):
             return "listen_addresses has only the loopback address"
-        # Any other host name may stand for the virtual IP.
+
+        # Check for the virtual IP only if the other entries are IP addresses. A host name other
+        # than this node's may stand for it.
         names = addresses - {self._server.parameters.node}
         if all(re.fullmatch(r"[\d.]+|.*:.*", name) for name in names):
             ip = read_virtual_ip()
@@ -257,11 +261,11 @@ class Inspection:
                 names = _format_names(differences(report, other))
                 if names and node not in read_policy().nofailover:  # its settings never take over
                     warnings.append(f"these settings are different on {node}: {names}")
-        elif server.parameters.node not in read_policy().nofailover and (
-            reason := self._predict_lockout(report, values)
-        ):
-            warnings.append(f"would not serve as the primary, because {reason}")
-            health = health.with_replica({"serves": False})
+        elif server.parameters.node not in read_policy().nofailover:
+            reason = self._predict_lockout(report, values)
+            if reason:
+                warnings.append(f"would not serve as the primary, because {reason}")
+                health = health.with_replica({"serves": False})
 
         slots = self._slots.maintain()
         return health.plus(warning(*warnings), slots, warning(*self._slots.find_idle()))

@@ -98,16 +98,14 @@ class PeerServers:
                 self._me not in pending and is_enough(answers, frozenset(pending))
             )
 
+        # First wait for this node's own server, and then for the others.
         wait(lambda: collect() or self._me not in pending, 10 * RESPONSE_TIMEOUT_S)
+
         # If this machine is overloaded, its own server is slow too, and the others get more time.
         local_time_s = time.monotonic() - start_s
-        wait(
-            collect,
-            min(
-                max(RESPONSE_TIMEOUT_S - local_time_s, _OVERLOAD_FACTOR * local_time_s),
-                5 * RESPONSE_TIMEOUT_S,
-            ),
-        )
+        extra_s = max(RESPONSE_TIMEOUT_S - local_time_s, _OVERLOAD_FACTOR * local_time_s)
+        wait(collect, min(extra_s, 5 * RESPONSE_TIMEOUT_S))
+
         for process in pending.values():
             process.kill()
             process.communicate()
@@ -154,8 +152,12 @@ class PeerServers:
             if not (digest := self.ask(node, f"SELECT encode(sha256({content}), 'hex')")[0][0]):
                 return None
             digests.add(digest)
-        # A standby can replay a switch before it has received the rest of the segment.
-        return len(digests) == 1 or (False if offset else None)
+
+        if len(digests) == 1:
+            return True
+        # At a segment boundary, a difference proves nothing: a standby can replay a switch before
+        # it has received the rest of the segment.
+        return False if offset else None
 
 
 def _parse_position(node: str, rows: list[list[str]]) -> WalPosition:

@@ -80,14 +80,18 @@ class PrimaryRole:
         is_async = self._parameters.mode == "async"
         record = DatabaseRecord(source.system, self._me, NO_NODES, is_async, timeline)
         promotion = Promotion(timeline, source.replay_position, candidacy.basis)
-        if source.is_unordered:  # or an absent replica would later take this WAL for its own
+
+        # Mark the WAL of a manual promotion, or an absent replica would later take it for its own.
+        if source.is_unordered:
             self._cluster.add_promotion(record.system, promotion._replace(basis=MANUAL))
+
         if candidacy.is_forced:
             # Both must come first. Otherwise, after a crash, the force request would apply to the
             # next failover, or an earlier promotion would allow discarding the WAL that this one
             # abandons.
             self._cluster.add_promotion(record.system, promotion)
             self._expire_requests(None)
+
         self._cluster.store(record)
         self._evidence.note_promotion(record.system, timeline)
         self._evidence.reset(record.system, source.replay_position)
@@ -103,9 +107,9 @@ class PrimaryRole:
         self._expire_requests(None)
         self._cluster.publish_preview("")
         actual_timeline = self._await_promotion(request, skipped)
-        if (
-            actual_timeline != timeline
-        ):  # `restore_command` has found a history file with that number
+
+        # It differs if `restore_command` has found a history file with the planned number.
+        if actual_timeline != timeline:
             self._evidence.note_promotion(record.system, actual_timeline)
             self._cluster.store(record._replace(timeline=actual_timeline))
         with contextlib.suppress(OSError):  # it is published again before it matters, as a standby
@@ -152,7 +156,8 @@ class PrimaryRole:
     def _await_promotion(self, request: str, skipped: range) -> int:
         """Wait until the server accepts writes; return its timeline."""
         server = self._server
-        files = [""]
+        wal_file = ""
+
         # A request that arrives just after a reload finds the startup process about to sleep for
         # `wal_retrieve_retry_interval`, a second of downtime. Another reload wakes it.
         for delay_s in (0.03, 0.07, 0.15, 0.3):
@@ -163,6 +168,7 @@ class PrimaryRole:
         restore = RestoreWatch(server)
 
         def is_done() -> bool:
+            nonlocal wal_file
             was_running = server.postmaster()  # if it exits later, the next call restarts it
             if restore.restart_if_stuck():
                 server.skip_timelines(skipped)
@@ -170,15 +176,15 @@ class PrimaryRole:
             elif not was_running:
                 raise ActionFailed(f"PostgreSQL exited during its promotion: {server.last_error()}")
             if not server.is_replica():
-                files[:] = server.sql(
+                wal_file = server.sql(
                     "SELECT CASE WHEN pg_is_in_recovery() THEN '' "
                     "ELSE pg_walfile_name(pg_current_wal_lsn()) END"
-                )[0]
-            return bool(files[0])
+                )[0][0]
+            return bool(wal_file)
 
         if not wait(is_done, self._parameters.timeout_s):
             raise ActionFailed("the promotion did not finish in time")
-        return int(files[0][:8], 16)
+        return int(wal_file[:8], 16)  # a WAL file's name begins with its timeline
 
     def _expire_requests(self, timeline: int | None) -> None:
         """Remove all force requests, and the rebuild requests that are not for *timeline*.
@@ -188,7 +194,8 @@ class PrimaryRole:
         """
         with contextlib.suppress(ActionFailed, OSError):  # the next monitor tries again
             for (node, request), value in self._cluster.requests().items():
-                if request == FORCE or node == self._me or value.split()[1:] != [str(timeline)]:
+                is_for_timeline = value.split()[1:] == [str(timeline)]  # as in `rewind 7`
+                if request == FORCE or node == self._me or not is_for_timeline:
                     self._cluster.clear_request(node, request)
 
     # --- the running primary ----------------------------------------------------------------------
@@ -237,7 +244,8 @@ class PrimaryRole:
             return
         if self._cluster.newest_record() == record:
             # List only one, because a promotion waits for all that are listed.
-            replicas = frozenset(sorted(complete & successors or complete)[:1])
+            preferred = (complete & successors) or complete
+            replicas = frozenset(sorted(preferred)[:1])
             self._cluster.store(record._replace(replicas=replicas, is_async=False))
 
     def check(self, *, may_act: bool = True) -> Report:
@@ -335,17 +343,21 @@ class PrimaryRole:
         setting = SyncSetting() if senders.impostors else senders.setting
         return standbys.adjust(record, setting, wanted)
 
-    def _choose_standbys(self, streaming: Nodes, setting: Nodes, *, is_new: bool) -> SyncSetting:
+    def _choose_standbys(self, streaming: Nodes, listed: Nodes, *, is_new: bool) -> SyncSetting:
+        """Return the standbys for which commits should wait, in place of those *listed* now."""
         mode = self._parameters.mode
         count = self._policy.synchronous_count
         if mode == "async":
             return SyncSetting()
+
+        # A new primary keeps waiting for the listed standbys, which may not have reconnected yet.
         eligible = frozenset(self._cluster.addresses) - self._policy.nosync
-        awaited = setting & eligible if mode == "sync" and is_new else NO_NODES
+        awaited = listed & eligible if mode == "sync" and is_new else NO_NODES
         if awaited:
             count = min(count, len(awaited | (streaming & eligible)))
+
         may_degrade = mode == "sync" and not awaited
-        return rules.choose_standbys(streaming, setting, eligible, count, may_degrade=may_degrade)
+        return rules.choose_standbys(streaming, listed, eligible, count, may_degrade=may_degrade)
 
     def _describe(
         self, summary: str, record: DatabaseRecord, senders: Senders, *, may_act: bool
@@ -382,7 +394,8 @@ class PrimaryRole:
     ) -> Iterator[str]:
         """Yield the reasons why a failover would not happen now, or would lose commits."""
         count = self._policy.synchronous_count
-        if not set(senders.ends) - self._policy.nofailover and (record.is_async or senders.ends):
+        promotable = set(senders.ends) - self._policy.nofailover
+        if not promotable and (record.is_async or senders.ends):
             yield "no replica can take over"
         if record.is_async:
             return

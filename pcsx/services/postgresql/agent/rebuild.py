@@ -177,8 +177,11 @@ class Rebuild:
         self, primary: str, connection: str, source: WalPosition, rewind: Rewind | None
     ) -> None:
         try:
-            if rewind is None or rewind.verdict != KEEP or not self._keep(rewind, source):
-                self._rebuild(primary, connection, source, rewind)
+            if rewind is not None and rewind.verdict == KEEP:
+                is_kept = self._keep(rewind, source)
+                if is_kept:
+                    return
+            self._rebuild(primary, connection, source, rewind)
         except _RanAsPrimary:
             # Restart it as a standby, so that the next monitor can assess all of its WAL.
             self._evidence.note_unordered()
@@ -194,7 +197,11 @@ class Rebuild:
         commits = self._count_commits(rewind)
         if commits == 0:
             return False
-        reason = f"{commits} commit{'' if commits == 1 else 's'}" if commits else "WAL"
+
+        if commits is None:
+            reason = "WAL"
+        else:
+            reason = f"{commits} commit{'' if commits == 1 else 's'}"
         self._server.mark(_KEPT, f"{rewind.key(source)}\n{reason}")
         return True
 
@@ -348,9 +355,9 @@ class Rebuild:
 
         # A partial copy would look like all of the diverged commits, and the rewind removes the
         # rest.
-        if not {starts[name].lsn for name in names} >= set(
-            range(first, own.end, own.segment_bytes)
-        ):
+        present = {starts[name].lsn for name in names}
+        needed = set(range(first, own.end, own.segment_bytes))
+        if needed - present:
             raise FileNotFoundError(
                 f"{wal} no longer contains all WAL written since the timelines diverged"
             )

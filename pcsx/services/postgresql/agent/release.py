@@ -226,7 +226,7 @@ class ServerRelease:
             result = ReleasedServer(unit=unit, fault="")
         else:
             self._start([self._parameters.program("postgres")], server.plain_environment)
-            fault = unit and f"{unit} did not start it; see journalctl -u {unit}"
+            fault = f"{unit} did not start it; see journalctl -u {unit}" if unit else ""
             result = ReleasedServer(unit="", fault=fault)
         self._forget_state()
         return result

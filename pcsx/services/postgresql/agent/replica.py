@@ -375,6 +375,7 @@ class ReplicaRole:
         try:
             slot = literal(rules.slot_of(self._me))
             rows = self._peers.ask(primary, *(command.format(slot=slot) for command in _RENEW_SLOT))
+            is_slot_active = rows[-1:] == [["t"]]
 
             if request:
                 # In this order, `--wait` cannot see the request cleared but the old health message.
@@ -395,9 +396,9 @@ class ReplicaRole:
         if own is not None:
             is_wal_missing = rules.is_wal_gone(own, source)
         else:
-            # It cannot be asked, but the primary knows whether it is streaming.
+            # This server cannot be asked, but its slot on the primary shows whether it streams.
             is_wal_missing = not is_open and self._recovery.is_at_dead_end(
-                source.timeline, is_streaming=rows[-1:] == [["t"]]
+                source.timeline, is_streaming=is_slot_active
             )
             if is_wal_missing and self._evidence.is_unordered():
                 return None, warning(
@@ -456,10 +457,10 @@ class ReplicaRole:
         """Wait briefly for WAL to arrive. If none does, say why, or begin a rebuild."""
         server = self._server
         primary = record.primary
-        if wait(lambda: self._read_receiver(primary), 1) and (
-            receiver := self._read_receiver(primary)
-        ):
-            return self._describe(record, receiver, may_act=True)
+        if wait(lambda: self._read_receiver(primary), 1):
+            receiver = self._read_receiver(primary)
+            if receiver:
+                return self._describe(record, receiver, may_act=True)
 
         if self._is_delayed():  # PostgreSQL reconnects only when it needs more WAL
             return None, _REPLAYING.plus(_DELAYED)
@@ -511,10 +512,8 @@ class ReplicaRole:
 
         # Positions mean nothing if the WAL before them differs, and a primary that is behind its
         # replica on their common timeline has lost WAL.
-        is_fork = common != own.replay_position and (own.timeline, own.forks) != (
-            source.timeline,
-            source.forks,
-        )
+        has_other_history = (own.timeline, own.forks) != (source.timeline, source.forks)
+        is_fork = common != own.replay_position and has_other_history
         promoted_to = self._evidence.promoted_to(own.system)
         return Divergence(
             common if is_fork and is_same else None,
@@ -586,9 +585,11 @@ class ReplicaRole:
         doubt = _CUT_OFF if is_cut_off else AgentHealth()
 
         if self._is_barred():
-            # No score is low enough to outweigh the constraint of a switchover.
+            # No score is low enough to outweigh the constraint of a switchover. So this server has
+            # none, provided that a demoted primary can resume.
             can_resume = demoted - {self._me} - read_policy().nofailover
-            return None if can_resume else SCORE_PAUSED, _BARRED.plus(doubt)
+            score = None if can_resume else SCORE_PAUSED
+            return score, _BARRED.plus(doubt)
 
         if record.primary == self._me:
             if election.is_rolled_back(record, self._me, candidacy.survey.seen[self._me]):

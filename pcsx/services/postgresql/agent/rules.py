@@ -149,8 +149,11 @@ def unused_histories(files: Collection[str]) -> list[str]:
 
     A server starts on the newest timeline that it knows, and exits if it is past that fork point.
     """
+    # The names of segments and of history files both begin with the timeline, in 8 hex digits.
     last = max((name[:8] for name in files if re.fullmatch("[0-9A-F]{24}", name)), default="")
-    return [name for name in files if name.endswith(".history") and name[:8] > last > ""]
+    if not last:
+        return []
+    return [name for name in files if name.endswith(".history") and name[:8] > last]
 
 
 class SyncSetting(NamedTuple):
@@ -161,20 +164,28 @@ class SyncSetting(NamedTuple):
 
 
 def choose_standbys(
-    streaming: Nodes, setting: Nodes, eligible: Nodes, count: int, *, may_degrade: bool
+    streaming: Nodes, listed: Nodes, eligible: Nodes, count: int, *, may_degrade: bool
 ) -> SyncSetting:
     """Return the standbys for which commits should wait.
 
-    If too few of the *eligible* nodes are streaming, *may_degrade* lets commits wait for fewer than
-    *count*. Otherwise absent nodes are listed, so that writes block until they return.
+    *listed* are those for which they wait now. If too few of the *eligible* nodes are streaming,
+    *may_degrade* lets commits wait for fewer than *count*. Otherwise absent nodes are listed, so
+    that writes block until they return.
     """
     nodes = streaming & eligible
     if may_degrade:
         return SyncSetting(nodes, max(1, min(count, len(nodes))))
+
+    # Fill up with absent nodes: first those that are listed already, then all eligible ones.
     if len(nodes) < count:
-        nodes |= setting & eligible
+        nodes |= listed & eligible
+    if len(nodes) >= count:
+        return SyncSetting(nodes, count)
+    if eligible:
+        return SyncSetting(eligible, count)
+
     # An empty list would turn synchronous replication off, so it gets a name that no node has.
-    return SyncSetting(nodes if len(nodes) >= count else eligible or frozenset({"(none)"}), count)
+    return SyncSetting(frozenset({"(none)"}), count)
 
 
 class SyncStep(NamedTuple):
@@ -191,20 +202,36 @@ PROVE: Final = "prove"
 
 
 def next_step(recorded: SyncSetting, setting: SyncSetting, wanted: SyncSetting) -> SyncStep | None:
-    """Return the next step that preserves the record's invariant; None if all three agree."""
-    if recorded.nodes and not (setting.nodes and setting.nodes <= recorded.nodes):
+    """Return the next step that preserves the record's invariant; None if all three agree.
+
+    *recorded* is what the record promises, and *setting* is what the server has now.
+    """
+    if not _is_covered(setting.nodes, recorded.nodes):
         # Somebody else changed one of them, so an unrecorded standby may have acknowledged commits.
-        return SyncStep(RECORD, SyncSetting())
+        return SyncStep(RECORD, SyncSetting(NO_NODES))
+
     if recorded.quorum > min(setting.quorum, wanted.quorum):
-        # The record must promise less before commits wait for fewer standbys.
-        return SyncStep(RECORD, SyncSetting(recorded.nodes))
+        # The record must promise less before commits wait for fewer standbys. It drops to the
+        # weakest quorum, and `PROVE` raises it again.
+        return SyncStep(RECORD, SyncSetting(recorded.nodes, quorum=1))
+
     if setting != wanted:
-        if recorded.nodes and not (wanted.nodes and wanted.nodes <= recorded.nodes):
+        if not _is_covered(wanted.nodes, recorded.nodes):
             # A standby is recorded before it can acknowledge, or a promotion would not ask it.
-            nodes = recorded.nodes | wanted.nodes if wanted.nodes else NO_NODES
-            return SyncStep(RECORD, SyncSetting(nodes))
+            nodes = (recorded.nodes | wanted.nodes) if wanted.nodes else NO_NODES
+            return SyncStep(RECORD, SyncSetting(nodes, quorum=1))
         return SyncStep(SETTING, wanted)
+
     return SyncStep(PROVE, wanted) if recorded != wanted else None
+
+
+def _is_covered(standbys: Nodes, recorded: Nodes) -> bool:
+    """Return whether a record of the replicas *recorded* holds if commits wait for *standbys*."""
+    if not recorded:
+        return True  # the record promises nothing about replicas
+    if not standbys:
+        return False  # commits are acknowledged without any replica
+    return standbys <= recorded
 
 
 def setting_text(nodes: Nodes, quorum: int = 1) -> str:

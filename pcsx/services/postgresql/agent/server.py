@@ -185,9 +185,12 @@ class LocalServer:
         lines = read(f"{self.data}/postmaster.pid").split("\n")
         if len(lines) < 5 or not lines[4]:
             raise ActionFailed("the server is not listening on a local socket")
+        port = lines[3]
+        socket_dir = lines[4]
+
         # A relative directory would be taken for a host name. `@` begins an abstract socket.
-        host = lines[4] if lines[4][0] == "@" else os.path.join(self.data, lines[4])
-        return f"host={quoted(host)} port={quoted(lines[3])} dbname=postgres"
+        host = socket_dir if socket_dir.startswith("@") else os.path.join(self.data, socket_dir)
+        return f"host={quoted(host)} port={quoted(port)} dbname=postgres"
 
     def connection(self) -> str:
         """Return the connection string for the agent's own sessions."""
@@ -206,7 +209,11 @@ class LocalServer:
                 waiters = output_of(process, _LOCK_WAITERS, LOCK_S)
             finally:
                 process.kill()
-        (self.mark if waiters else self.unmark)(LOCKED)
+
+        if waiters:
+            self.mark(LOCKED)
+        else:
+            self.unmark(LOCKED)
         return bool(waiters)
 
     def _run_sql(self, connection: str, text: str) -> list[list[str]]:
@@ -438,6 +445,7 @@ class LocalServer:
         return self._status() == "ready" and bool(self.postmaster())
 
     def _status(self) -> str:
+        """Return the postmaster's status, such as `ready`, from line 8 of its PID file."""
         lines = read(f"{self.data}/postmaster.pid").split("\n")
         return lines[7].strip() if len(lines) > 7 else ""
 
@@ -488,6 +496,8 @@ class LocalServer:
         error = unmet_requirement(self.configuration.values())
         previous = self.previous_values.recall()
         pinned = dict(pinned or {})
+
+        # Try the current settings, unless they cannot work and there are previous ones to use.
         if not error or not previous:
             try:
                 return self._start_with(pinned, seconds)
@@ -499,9 +509,11 @@ class LocalServer:
         # The new settings have failed, so start with the last ones that worked.
         self.mark(FALLBACK, error)
         # TLS can be enabled by a reload, and an unrelated error must not switch it off again.
-        unrelated = {name: value for name, value in previous.items() if not name.startswith("ssl")}
+        without_tls = {
+            name: value for name, value in previous.items() if not name.startswith("ssl")
+        }
         with contextlib.suppress(ActionFailed):
-            return self._start_with(unrelated | pinned, seconds)
+            return self._start_with(without_tls | pinned, seconds)
         return self._start_with(previous | pinned, seconds)
 
     def _start_with(self, pinned: Mapping[str, str], seconds: float) -> None:
@@ -527,7 +539,8 @@ class LocalServer:
                 return self._launch(options | limits, seconds)
             except ActionFailed:
                 # Recovery records a higher limit that it finds in the WAL, and then aborts.
-                if raised_limits(values | limits, control := self.readable_control()) == {}:
+                control = self.readable_control()
+                if not raised_limits(values | limits, control):
                     raise
                 values |= limits
                 options |= limits
@@ -683,9 +696,9 @@ def output_of(process: subprocess.Popen[str], text: str = "", seconds: float | N
 
 def reason_in(errors: str) -> str:
     """Return the line of a program's error output that states the cause."""
-    lines = [line.strip() for line in errors.splitlines() if line.strip()] or [
-        "the reason is unknown"
-    ]
+    lines = [line.strip() for line in errors.splitlines() if line.strip()]
+    if not lines:
+        return "the reason is unknown"
     return next((line for line in lines if re.search("error|ERROR|FATAL", line)), lines[-1])
 
 

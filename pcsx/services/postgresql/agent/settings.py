@@ -120,6 +120,8 @@ def comment_out(text: str, names: Collection[str]) -> str:
 
 def with_timeline_filter(text: str) -> str:
     """Return the configuration file *text* with `TIMELINE_FILTER` in its `restore_command`."""
+
+    # Match up to the opening quote, unless the command is empty or has the filter already.
     start = rf"(?im)^[ \t]*restore_command[ \t]*=?[ \t]*'(?!'[^']|'$|{re.escape(TIMELINE_FILTER)})"
     return re.sub(start, lambda match: match[0] + TIMELINE_FILTER, text)
 

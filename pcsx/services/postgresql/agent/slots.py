@@ -127,17 +127,16 @@ def replica_warnings(primary: Slots, local: Slots, mirrored: set[str]) -> list[s
         for name, slot in local.items()
         if slot.is_logical and name in mirrored and not (slot.is_synced or name in missing)
     )
-    return [
-        *([f"has not synchronised {_logical_slots(missing)} yet"] if missing else []),
-        *(
-            [
-                f"is still retaining WAL for {_logical_slots(stale)}, left over from when it was "
-                "the primary"
-            ]
-            if stale
-            else []
-        ),
-    ]
+
+    warnings = []
+    if missing:
+        warnings.append(f"has not synchronised {_logical_slots(missing)} yet")
+    if stale:
+        warnings.append(
+            f"is still retaining WAL for {_logical_slots(stale)}, left over from when it was "
+            "the primary"
+        )
+    return warnings
 
 
 def _logical_slots(names: list[str]) -> str:
@@ -177,7 +176,8 @@ class UserSlots:
 
         published = attribute_values(self._cluster.published(self._attribute))
         value = "" if server.is_replica() else json.dumps(user_rows, separators=(",", ":"))
-        if value != published.pop(me, ""):
+        own_value = published.pop(me, "")
+        if value != own_value:
             self._cluster.publish(self._attribute, value)
 
         if server.is_replica():

@@ -90,7 +90,10 @@ class Senders:
 
 
 def _nth_highest(positions: Iterable[int], rank: int) -> int:
-    return [*sorted(positions, reverse=True), *[0] * rank][rank - 1]
+    """Return the highest position that *rank* of *positions* have reached; 0 if too few."""
+    descending = sorted(positions, reverse=True)
+    padded = descending + [0] * rank
+    return padded[rank - 1]
 
 
 class SynchronousStandbys:
@@ -107,17 +110,24 @@ class SynchronousStandbys:
         """Take the steps towards *wanted* that are possible now; return the record."""
         may_have_quorum = setting != wanted or wanted.quorum > 1
         quorum = self._cluster.quorum(record) if may_have_quorum else 1
+
         while step := rules.next_step(SyncSetting(record.replicas, quorum), setting, wanted):
             if step.what == rules.SETTING:
-                self._apply_setting(setting := step.value)
+                setting = step.value
+                self._apply_setting(setting)
                 continue
+
             if step.what == rules.PROVE and not self._prove(wanted, was_alone=not record.replicas):
                 break
-            if quorum > 1:  # else it would apply again if the record reverted to this text
+
+            # Clear the old quorum first, or it would return if the record reverted to this text.
+            if quorum > 1:
                 self._cluster.store_quorum(record, 1)
             if record.replicas != step.value.nodes:
-                self._cluster.store(record := record._replace(replicas=step.value.nodes))
-            if (quorum := step.value.quorum) > 1:
+                record = record._replace(replicas=step.value.nodes)
+                self._cluster.store(record)
+            quorum = step.value.quorum
+            if quorum > 1:
                 self._cluster.store_quorum(record, quorum)
         return record
 

@@ -72,14 +72,16 @@ def promote(run: Run, words: list[str]) -> None:
         for name in servers
     }
     record = _read_record(run, database)
+    digest = record.digest() if record else "none"
+
     # A preview that was computed for an older record could understate the loss.
-    if (preview := previews[node]) is None or preview.record != (
-        record.digest() if record else "none"
-    ):
+    preview = previews[node]
+    if preview is None or preview.record != digest:
         raise Failed(
             f"{node} is not waiting for a forced promotion",
             f"Its agent reports: {servers[node].health.line or 'nothing yet'}",
         )
+
     positions = {name: other.position for name, other in previews.items() if other is not None}
     losses = list(describe_losses(node, preview, record, positions))
     run.give(
@@ -94,6 +96,7 @@ def promote(run: Run, words: list[str]) -> None:
             },
         }
     )
+
     for line in (*describe_positions(servers, record, positions), "", *losses):
         run.print(line)
     if not run.flag("force"):
@@ -101,6 +104,7 @@ def promote(run: Run, words: list[str]) -> None:
             f"{node} was not promoted",
             "To accept the possible data loss, run the command again with --force",
         )
+
     others = [
         name
         for name in read.node_names(run.cib())

@@ -70,7 +70,7 @@ def restart(run: Run, words: list[str]) -> None:
     with temporary_change(run, restarter.prepare, 2 * len(order) * restarter.limit_s):
         for node in order:
             restarter.restart(node)
-        for node in restarter.still_pending(order[:-1]):
+        for node in restarter.still_pending(order[:-1]):  # the primary is last
             restarter.restart(node)
 
     run.settle()

@@ -85,7 +85,10 @@ class RedisAgent:
         if self.server.identity != self.history.process:
             self.history = CopyHistory("")
             self.history.process = self.server.identity
-        if (info := self.client.info())["process_id"] != self.server.identity.partition(" ")[0]:
+
+        info = self.client.info()
+        pid = self.server.identity.partition(" ")[0]
+        if info["process_id"] != pid:
             raise NoAnswer(f"another server is listening on port {self.server.port}")
         self.info = info
         self.history.observe(info, self.server, time.monotonic())
@@ -288,7 +291,9 @@ class RedisAgent:
             self.cluster.report(None, AgentHealth())
             raise ActionFailed("the cluster has not promoted this primary", ocf.FAILED_PROMOTED)
 
-        term = max(copy.term, record.term + (not is_known), 1)
+        # A manual successor begins a new term.
+        term_min = record.term if is_known else record.term + 1
+        term = max(copy.term, term_min, 1)
         self.history.copy = copy._replace(phase="primary", term=term, is_live=True, is_current=True)
         self.history.lacking_users = self.history.extra_users = ()
         self.cluster.remember(self.history.text())
@@ -312,7 +317,9 @@ class RedisAgent:
 
     def _store_record(self, record: PrimaryRecord, term: int) -> None:
         known = {node: copy for node, copy in self.cluster.read_copies().items() if copy.replid}
-        durable = record.durable - known.keys() | {n for n in known if known[n].is_durable}
+        # A node stays listed as durable until a copy that it has published says otherwise.
+        unreported = record.durable - known.keys()
+        durable = unreported | {node for node, copy in known.items() if copy.is_durable}
         if (updated := PrimaryRecord(term, self.node, durable)) != record:
             self.cluster.store_record(updated)
 
@@ -324,7 +331,8 @@ class RedisAgent:
         score = max(1, 200 - int(info["slave_priority"]))
         primaries = [node for node, copy in copies.items() if copy.phase == "primary"]
         # The primary's daemon may only be restarting. If its node is lost, a notification follows.
-        is_fed = info["master_link_status"] == "up" and history.source not in ("", *copies)
+        has_silent_source = history.source != "" and history.source not in copies
+        is_fed = info["master_link_status"] == "up" and has_silent_source
 
         if primaries and _is_recurring():  # never while clients wait for a promotion
             compare_users(history, info, self.client)
@@ -339,7 +347,7 @@ class RedisAgent:
             self._detach()
             # Replicas that are about to detach are awaited only before the promotion.
             result = self._elect(waited_min_s=PEER_WAIT_S)
-            return score if result.is_allowed else None, self._explain(result)
+            return (score if result.is_allowed else None), self._explain(result)
 
         health = describe_server(self.info, self.client)
         copy = history.copy
@@ -347,7 +355,8 @@ class RedisAgent:
             health = health.plus(warning("" if health.severity else "is behind its primary"))
             health = health.with_replica({"is_current": False})
         health = health.plus(describe_users(history), self._explain_missing_link())
-        return score if copy.is_current and not copy.is_excluded else None, health
+        is_promotable = copy.is_current and not copy.is_excluded
+        return (score if is_promotable else None), health
 
     def _explain_missing_link(self) -> AgentHealth:
         """Point to the likely cause that `describe_server` cannot see without CONFIG."""
@@ -430,7 +439,7 @@ class RedisAgent:
     def _prepare_for_next_primary(self) -> None:
         has_primary = bool(self._find_primaries())
         try:
-            if has_primary or (self._observe()["role"], self.info["loading"]) != ("slave", "0"):
+            if has_primary or not self._is_loaded_replica():
                 self._check()
                 return
             self._detach()
@@ -439,6 +448,11 @@ class RedisAgent:
                 self._await_election()
         except (NoAnswer, Rejected) as error:
             self._check_unavailable(error)
+
+    def _is_loaded_replica(self) -> bool:
+        """Query the server; return whether it is a replica that has finished loading its data."""
+        info = self._observe()
+        return info["role"] == "slave" and info["loading"] == "0"
 
     def promote(self) -> int:
         """Become the primary, unless another server has more data."""
@@ -498,7 +512,8 @@ class RedisAgent:
             return lag > 0 and wait(lambda: sum(read_lags()) < lag, _ACKNOWLEDGE_S)
 
         with contextlib.suppress(Rejected):  # the election still protects the last writes
-            self.client.call("CLIENT", "PAUSE", f"{self.timeout_s * 500:.0f}", "WRITE")
+            pause_ms = self.timeout_s * 500  # half of the timeout
+            self.client.call("CLIENT", "PAUSE", f"{pause_ms:.0f}", "WRITE")
             wait(lambda: not catches_up(), self.timeout_s / 3)
 
 

@@ -68,9 +68,11 @@ class LocalClient:
         try:
             self._try(words)
         except Rejected as error:
+            if error.is_forbidden:
+                return False
             # The server looks up the command and its ACL before it gives any of these replies.
             is_past_acl = error.kind in ("ERR", "OOM", "LOADING", "MASTERDOWN", "BUSY")
-            return False if error.is_forbidden else is_past_acl or None
+            return True if is_past_acl else None
         return True
 
     def _try(self, words: tuple[str, ...]) -> None:
@@ -140,6 +142,7 @@ class LocalClient:
 
 
 def _read_reply(replies: BinaryIO) -> str:
+    """Read one RESP reply. `-` begins an error, `*` an array, and `$` a string with a length."""
     line = replies.readline().decode(errors="replace").strip()
     if not line:
         raise ConnectionError("it has closed the connection")

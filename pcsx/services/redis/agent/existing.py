@@ -105,7 +105,8 @@ def _ask_running_server(
     report["is_running"] = True
     if is_primary and not has_keys(info) and info["connected_slaves"] == "0":
         # It may merely have come with the package, so its faults must not stop the recipe.
-        _check_adoption(server, client, info, configured, trial := no_server())
+        trial = no_server()
+        _check_adoption(server, client, info, configured, trial)
         if not trial["errors"]:
             report["identity"] = info["master_replid"]
             report["changes"] = trial["changes"]
@@ -178,7 +179,8 @@ def _check_other_starts(server: ServerProcess, report: ExistingServer) -> None:
 
 def _check_sentinel(client: LocalClient, report: ExistingServer) -> None:
     try:
-        if not client.call("PUBSUB", "NUMSUB", "__sentinel__:hello").endswith("\x000"):
+        reply = client.call("PUBSUB", "NUMSUB", "__sentinel__:hello")
+        if not reply.endswith("\x000"):  # a NUL, and then 0 as the number of subscribers
             report["errors"].append("Sentinel still monitors this server. Stop and disable it")
     except Rejected:
         report["leftovers"].append("without PUBSUB, it is unknown whether Sentinel is running")

@@ -113,15 +113,20 @@ class CopyHistory:
 
     def compare(self, primary: DataCopy, info: Info, now_s: float) -> None:
         """Decide whether this replica keeps up with what the *primary* has published."""
-        if info["master_replid"] == primary.replid:
+        has_same_history = info["master_replid"] == primary.replid
+        if has_same_history:
             self.copy = self.copy._replace(term=primary.term, is_live=True)
-        is_fed = info["master_replid"] == primary.replid or info["master_link_status"] == "up"
+
+        # The replica has `LAG_MAX_S` to reach the position *owed*. Once it is there, the primary's
+        # present position becomes the next one.
+        is_fed = has_same_history or info["master_link_status"] == "up"
         is_timely = now_s - self.owed_s <= LAG_MAX_S
-        is_current = self.copy.is_current and is_timely
         if is_fed and self.copy.is_live and self.copy.position >= tuple(self.owed):
             is_current = is_timely or self.copy.position >= primary.position
             self.owed = primary.position
             self.owed_s = now_s
+        else:
+            is_current = self.copy.is_current and is_timely
         self.copy = self.copy._replace(is_current=is_current)
 
     def write_note(self, server: ServerProcess, info: Info, *, has_exited: bool = False) -> None:
@@ -140,13 +145,14 @@ class CopyHistory:
             is_saved = generation != old.generation
             note = note if is_saved else old._replace(run_id=self.run_id)
             note = note._replace(is_complete=is_saved and has_exited)
-        elif info["aof_last_write_status"] != "ok" or (
+        elif info["aof_last_write_status"] != "ok":
+            return
+        elif copy.phase != "primary" or not old.is_aof:
             # After a full synchronization or a change of `appendonly`, the files have the old data
             # until the rewrite is done.
-            (copy.phase != "primary" or not old.is_aof)
-            and "1" in (info["aof_rewrite_in_progress"], info["aof_rewrite_scheduled"])
-        ):
-            return
+            is_rewriting = "1" in (info["aof_rewrite_in_progress"], info["aof_rewrite_scheduled"])
+            if is_rewriting:
+                return
 
         if copy.is_live and note != old and info["loading"] == "0":
             with contextlib.suppress(OSError):  # an older note only understates the position
@@ -172,9 +178,10 @@ def must_load_aof(server: ServerProcess) -> bool:
     start with old data or none, and its replicas would copy that.
     """
     note = _read_note(server)
-    if (note.is_aof if note.run_id else server.uses_aof) and _measure_files(server, True)[0]:
+    was_using_aof = note.is_aof if note.run_id else server.uses_aof
+    if was_using_aof and _has_files(server, is_aof=True):
         return True
-    return server.uses_aof and not _measure_files(server, False)[0]
+    return server.uses_aof and not _has_files(server, is_aof=False)
 
 
 def convert_snapshot(server: ServerProcess, seconds: float) -> bool:
@@ -236,8 +243,11 @@ def _locate_files(
     if note.size == _UNMEASURED:
         growth = 0
     is_intact = note.is_complete and growth >= 0 and (is_aof or generation == note.generation)
-    if is_aof != note.is_aof or generation < max(note.generation, 1) or not (has_keys or is_intact):
+
+    are_files_outdated = is_aof != note.is_aof or generation < max(note.generation, 1)
+    if are_files_outdated or not (has_keys or is_intact):
         return DataCopy(offset=offset, replid=replid)  # its files are gone or older
+
     if is_aof or not offset:
         return DataCopy(
             "loading", note.term, note.offset + growth, note.replid, is_intact=is_intact
@@ -245,6 +255,11 @@ def _locate_files(
     # A snapshot contains its offset, which also reveals an older one that was copied back.
     is_intact = is_intact and offset >= note.offset
     return DataCopy("loading", note.term, offset, replid, is_intact=is_intact)
+
+
+def _has_files(server: ServerProcess, *, is_aof: bool) -> bool:
+    generation, _ = _measure_files(server, is_aof)
+    return generation != 0
 
 
 def _measure_files(server: ServerProcess, is_aof: bool) -> tuple[int, int]:

@@ -22,6 +22,10 @@ from .client import read_settings
 
 NOBODY: Final = ("127.0.0.1", "0")
 """A primary that does not exist. Its replica rejects writes, and does not feed other replicas."""
+_THREAD_COUNT: Final = 17
+_START_TIME: Final = 19
+_CPU_TICKS: Final = slice(11, 13)
+"""These three index the result of `_read_stat`. The ticks are those in user and in kernel mode."""
 _UNITS: Final = r"(?:redis|valkey)[^/\n]*\.service"
 YES_NO: Final = {True: "yes", False: "no"}
 _GUARD: Final = f"""# Written by pcsx. Whoever starts this server, it is read-only until the cluster
@@ -45,7 +49,8 @@ def _read_stat(pid: str) -> list[str]:
     with as_caller(), contextlib.suppress(OSError):
         fields = read(f"/proc/{pid}/task/{pid}/stat").rpartition(")")[2].split()
         # A zombie's other threads may still hold the port.
-        return [] if fields[:1] == ["Z"] and fields[17] == "1" else fields
+        is_dead = fields[:1] == ["Z"] and fields[_THREAD_COUNT] == "1"
+        return [] if is_dead else fields
     return []
 
 
@@ -102,10 +107,11 @@ class ServerProcess:
     def _stat(self) -> list[str]:
         pid, _, start_time = self.identity.partition(" ")
         fields = _read_stat(pid)
-        return fields if fields and fields[19] == start_time else []
+        return fields if fields and fields[_START_TIME] == start_time else []
 
     def _remember(self, pid: str) -> None:
-        self.identity = " ".join((pid, *_read_stat(pid)[19:20]))
+        fields = _read_stat(pid)
+        self.identity = f"{pid} {fields[_START_TIME]}" if len(fields) > _START_TIME else pid
 
     @property
     def pid(self) -> int:
@@ -121,7 +127,7 @@ class ServerProcess:
 
     def cpu_ticks(self) -> int:
         """Return the CPU time that the main thread has used."""
-        return sum(map(int, self._stat()[11:13]))
+        return sum(map(int, self._stat()[_CPU_TICKS]))
 
     def is_running(self) -> bool:
         """Return whether a server is running. A PID file is no proof, since systemd deletes it."""
@@ -137,6 +143,8 @@ class ServerProcess:
         return False
 
     def _serves_data(self, pid: str) -> bool:
+        """Return whether the process works in the data directory, and listens on the port."""
+        # In /proc/net/tcp, the state 0A is LISTEN. The group captures the socket's inode.
         listener = rf"^ *\d+: \w+:{int(self.port):04X} \S+ 0A(?: +\S+){{5}} +(\d+)"
         with as_caller():
             if os.readlink(f"/proc/{pid}/cwd").removesuffix(" (deleted)") != self.data:

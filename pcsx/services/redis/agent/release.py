@@ -104,8 +104,10 @@ class RedisRelease:
             raise ActionFailed("the server is a read-only replica")
         elif lockout := find_lockout(info, self._client):
             raise ActionFailed(f"the server {lockout}")
-        elif not ((health := describe_server(info, self._client)).replica or {}).get("serves"):
-            raise ActionFailed(f"the server refuses writes ({health.text})")
+        else:
+            health = describe_server(info, self._client)
+            if not (health.replica or {}).get("serves"):
+                raise ActionFailed(f"the server refuses writes ({health.text})")
 
     def _current_unit(self) -> str:
         server = self._server

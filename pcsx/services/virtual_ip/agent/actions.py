@@ -40,7 +40,8 @@ def _parse_ip(text: str) -> bytes:
 def _parse_prefix(text: str, bits: int) -> int:
     """Return the length of the prefix or netmask *text*, for an address with that many *bits*."""
     for length in range(1, bits + 1):
-        netmask = ((1 << bits) - (1 << bits - length)).to_bytes(bits // 8)
+        host_bits = bits - length
+        netmask = ((1 << bits) - (1 << host_bits)).to_bytes(bits // 8)
         if text == str(length) or _parse_ip(text) == netmask:
             return length
     raise ActionFailed(f"cidr_netmask={text} is not a valid prefix length", NOT_CONFIGURED)
@@ -124,7 +125,7 @@ class VipResource:
 
     def _choose_interface(self) -> tuple[Interface, int]:
         """Return the interface and the prefix length with which to add the address."""
-        if not any(self._ip):
+        if not any(self._ip):  # it is invalid, or all zeros
             raise ActionFailed(f"ip={self._text} is not a valid IP address", NOT_CONFIGURED)
         if self._text.lower().startswith("fe80:") and not self._nic:
             raise ActionFailed(f"the link-local address {self._text} needs nic", NOT_CONFIGURED)

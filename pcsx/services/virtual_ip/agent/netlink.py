@@ -179,7 +179,8 @@ def _decode_attributes(data: bytes) -> dict[int, bytes]:
     attributes = {}
     while data:
         size, kind = _RTATTR.unpack_from(data)
-        attributes[kind], data = data[_RTATTR.size : size], data[_align(size) :]
+        attributes[kind] = data[_RTATTR.size : size]
+        data = data[_align(size) :]
     return attributes
 
 

@@ -159,10 +159,11 @@ def monitor(guest: LocalGuest) -> int:
         _forget_guest(guest)
         return NOT_RUNNING
 
-    if observation.condition not in _ALIVE and (
-        is_probe or not _is_being_migrated(guest, observation)
-    ):
-        raise ActionFailed(observation.description)
+    if observation.condition not in _ALIVE:
+        is_excused = not is_probe and _is_being_migrated(guest, observation)
+        if not is_excused:
+            raise ActionFailed(observation.description)
+
     _supervise(guest, observation)
     if is_probe:
         _order_host_shutdown()

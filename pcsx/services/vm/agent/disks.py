@@ -134,14 +134,18 @@ def _follow_disks(guest: LocalGuest) -> str:
     except ElementTree.ParseError:
         raise ActionFailed("libvirt did not report which disk images the guest is using") from None
     guest.live_name = live.findtext("name", "")
+
     images = {target: _image(disk) for target, disk in _disks(live).items()}
     previous: dict[str, str] | None = None
     with contextlib.suppress(OSError, ValueError), open(guest.disk_record) as file:
         previous = json.load(file)
+
     has_switched = any(images.get(target, old) != old for target, old in (previous or {}).items())
     warning = _describe_difference(guest.parameters.definition, live)
     if has_switched or warning:
-        warning = _describe_difference(_update_definition(guest, live, previous or {}), live)
+        definition = _update_definition(guest, live, previous or {})
+        warning = _describe_difference(definition, live)
+
     if previous != images:
         with contextlib.suppress(OSError), open(guest.disk_record, "w") as file:
             json.dump(images, file)
@@ -164,9 +168,14 @@ def _update_definition(guest: LocalGuest, live: Element, previous: dict[str, str
     with contextlib.suppress(ElementTree.ParseError):
         pair = ElementTree.fromstring(guest.attributes.read_definition_pair())
         stored = pair.get("value", "")
-        pair.set("value", updated := with_live_images(stored, live, previous))
-        if updated == stored or guest.attributes.modify_configuration(
+        updated = with_live_images(stored, live, previous)
+        if updated == stored:
+            return stored
+
+        pair.set("value", updated)
+        is_stored = guest.attributes.modify_configuration(
             ElementTree.tostring(pair, encoding="unicode")
-        ):
+        )
+        if is_stored:
             return updated
     raise ActionFailed("the guest has switched to a disk image that is not in its definition")

@@ -51,7 +51,11 @@ def translate_parameters(old: _Params) -> dict[str, str]:
     speed = old.get("migration_speed", "0")
     port = f":{old['migrateport']}" if old.get("migrateport") else ""
     options = (old.get("migrate_options", ""), f"--bandwidth {speed}" if speed != "0" else "")
-    stream = old.get("migrateuri", "").replace("%n", f"%n{'' if old.get('remoteuri') else suffix}")
+
+    # `%n` stands for the target node. With `remoteuri`, it gets no suffix in `migrateuri`.
+    target = "%n" if old.get("remoteuri") else f"%n{suffix}"
+    stream = old.get("migrateuri", "").replace("%n", target)
+
     new = {
         "hypervisor": old.get("hypervisor", ""),
         "remoteuri": virtual_domain_remote_uri(old),
