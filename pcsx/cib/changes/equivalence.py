@@ -135,7 +135,8 @@ def completed(present: Cib, desired: Cib, id: str, name: str = "") -> Cib:
         if (
             current_parent is not None
             and target_parent is not None
-            and current_parent.tag == target_parent.tag in _WRAPPERS
+            and current_parent.tag == target_parent.tag
+            and current_parent.tag in _WRAPPERS
         ):
             _merge_missing(target_parent, current_parent)
 
@@ -156,6 +157,7 @@ _SETS: Final = ("instance_attributes", "meta_attributes", "utilization")
 
 
 def _merge_missing(target: etree._Element, current: etree._Element) -> None:
+    """Add to *target* what only *current* has, and put its children in the order of *current*."""
     for attribute, value in current.items():
         if attribute != "id" and attribute not in target.attrib:
             target.set(attribute, value)
@@ -246,6 +248,8 @@ def _normalized_xml(element: etree._Element) -> bytes:
     for inner in copy.iter(*_UNORDERED):
         if not any(child.tag in RESOURCES for child in inner):
             inner[:] = sorted(inner, key=canonical)
+
+    # In a group, the members go last and keep their order, because the sort is stable.
     for inner in copy.iter("group"):
         inner[:] = sorted(inner, key=lambda child: child.tag in RESOURCES)
     return canonical(copy)

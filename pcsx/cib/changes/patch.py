@@ -206,7 +206,8 @@ def rebased(cib: Cib, patch: Patch) -> tuple[Cib, Edit | None]:
         return cib, None
     applier = _EditApplier(str(patch.base), str(cib.version), strict=False)
     root = _without_bookkeeping(patch.root)
-    return _apply_edit(cib, root, applier), None if applier.deviated else root
+    result = _apply_edit(cib, root, applier)  # this sets `deviated`
+    return result, (None if applier.deviated else root)
 
 
 def between(old: Cib, new: Cib, edit: Edit | None) -> Patch:
@@ -317,8 +318,8 @@ def _place_element(keys: Sequence[Key], n: int, element: etree._Element | None) 
 def _moved_keys(common: Sequence[Key], old_index: dict[Key, int]) -> frozenset[Key]:
     """Return the fewest elements that must move: all but a longest increasing subsequence."""
     tails: list[int] = []  # the smallest old position at which a run of each length ends
-    tail_keys: list[int] = []
-    previous: list[int] = []
+    tail_keys: list[int] = []  # the index in *common* of that last element
+    previous: list[int] = []  # for each element, the index of the one before it in its run, or -1
     for n, key in enumerate(common):
         length = bisect_left(tails, old_index[key])
         previous.append(tail_keys[length - 1] if length else -1)
@@ -328,6 +329,8 @@ def _moved_keys(common: Sequence[Key], old_index: dict[Key, int]) -> frozenset[K
         else:
             tails[length] = old_index[key]
             tail_keys[length] = n
+
+    # Walk back through the longest run.
     stay = set()
     n = tail_keys[-1] if tail_keys else -1
     while n >= 0:
@@ -547,6 +550,7 @@ class _EditApplier:
             return
         self.deviated = True  # no known neighbour before it; this is rare
         if placed.after is None and (self.strict or before is None):
+            # It was the first child. If it was also the only one, it follows those added meanwhile.
             parent.insert(0 if self.strict or placed.before else len(parent), element)
         elif self.strict:
             raise self.conflict(where, "the preceding element no longer exists")

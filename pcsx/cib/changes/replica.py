@@ -161,7 +161,9 @@ class ReplicaSnapshot:
     def to_bytes(self) -> bytes:
         """Return the input of `Replica.restore`. Call it after all `slices`."""
         assert self._digest, "it is not written down yet"
-        # Encode in parts, because each call holds the GIL.
+
+        # Encode in parts, because each call holds the GIL. The slices `[1:-1]` and `[1:]` drop the
+        # quotes and the opening brace, so that the pieces join into one JSON object.
         text = b"".join(self._text).decode()
         parts = (
             json.dumps(text[offset : offset + SLICE], ensure_ascii=False)[1:-1]
@@ -215,7 +217,8 @@ class Replica:
         subject = Subject(proposal.user, proposal.groups, node)
         new, edit = _apply_proposal(tip, proposal, subject)
         # `surely_changes` is only a shortcut that avoids comparing the two documents.
-        if not (edit is not None and surely_changes(edit)) and new == tip:
+        is_surely_changed = edit is not None and surely_changes(edit)
+        if not is_surely_changed and new == tip:
             return ChangeCommitted(tip.version, tip.digest, changed=False)
 
         require_change(tip, new, subject)
@@ -375,7 +378,8 @@ def is_stopping(finding: Finding, force: Sequence[str]) -> bool:
     """Return whether *finding* blocks a change. *force* has the codes that its author accepts."""
     if finding.severity is not Severity.ERROR:
         return False
-    return not (finding.force and ("*" in force or finding.force in force))
+    is_forced = finding.force and ("*" in force or finding.force in force)
+    return not is_forced
 
 
 def _apply_proposal(tip: Cib, proposal: Proposal, subject: Subject) -> tuple[Cib, Edit | None]:
@@ -392,7 +396,7 @@ def _apply_proposal(tip: Cib, proposal: Proposal, subject: Subject) -> tuple[Cib
     else:
         new, edit = rebased(tip, patch)
     bare = _without_status(new)
-    return bare, edit if bare is new else None
+    return bare, (edit if bare is new else None)
 
 
 def _without_status(cib: Cib) -> Cib:

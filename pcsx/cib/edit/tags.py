@@ -115,16 +115,17 @@ def update(
         faults = _update_faults(conf, id, current, add, to_remove, neighbour=before or after)
         if faults:
             raise Refused(faults)
+
+        # Members that are in *add* move to the new position.
         kept = [name for name in current if name not in to_remove and name not in add]
-        index = len(kept)
         if before:
             index = kept.index(before)
         elif after:
             index = kept.index(after) + 1
-        elif set(add) <= set(current):
-            kept = [name for name in current if name not in to_remove]
-            index = len(current)
-        names = kept if index > len(kept) else [*kept[:index], *add, *kept[index:]]
+        else:
+            index = len(kept)
+        names = [*kept[:index], *add, *kept[index:]]
+
         for child in list(tag):
             tag.remove(child)
         for name in names:

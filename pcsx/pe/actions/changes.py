@@ -106,11 +106,9 @@ def _compare_digests(
         return DefinitionChange.UNKNOWN
     if digest == digest_of(compared):
         return DefinitionChange.NONE
-    return (
-        DefinitionChange.RESTART
-        if has_own and not entry.interval_ms
-        else DefinitionChange.PARAMETERS
-    )
+    if has_own and not entry.interval_ms:
+        return DefinitionChange.RESTART
+    return DefinitionChange.PARAMETERS
 
 
 def _host_of(rsc: Primitive) -> Node | None:
@@ -159,8 +157,8 @@ def check_changes(work: WorkingSet) -> None:
                 continue
             recorded = history.agent
             for rsc in resources:
-                differs = rsc.removed or node in rsc.active or rsc.agent != recorded
-                if differs and (rsc, node) not in unprobed:
+                needs_check = rsc.removed or node in rsc.active or rsc.agent != recorded
+                if needs_check and (rsc, node) not in unprobed:
                     _check_history(work, rsc, node, history, recorded)
 
 
@@ -267,7 +265,8 @@ def _switch_agent(
 
 
 def _check_entry(work: WorkingSet, rsc: Primitive, node: Node, entry: HistoryOperation) -> None:
-    if _handle_change(work, rsc, node, entry) and fail_count(work, rsc, node):
+    has_changed = _handle_change(work, rsc, node, entry)
+    if has_changed and fail_count(work, rsc, node):
         clear_failures(work, rsc, node, "action definition changed")
 
 

@@ -23,6 +23,8 @@ from pcsx.pe.model import (
 )
 from pcsx.values import INFINITY
 
+_ANY_FLAG = ~0
+
 
 def create_actions(work: WorkingSet, rsc: Resource) -> None:
     """Create all actions of *rsc* and of everything in it."""
@@ -141,8 +143,8 @@ def _create_start_stop_pseudo_actions(
 def _create_promotion_pseudo_actions(work: WorkingSet, clone: Clone) -> None:
     promoting = demoting = False
     for rsc in clone.primitives():
-        promoting |= _has_required_action(rsc, "promote", ~0)
-        demoting |= _has_required_action(rsc, "demote", ~0)
+        promoting |= _has_required_action(rsc, "promote", _ANY_FLAG)
+        demoting |= _has_required_action(rsc, "demote", _ANY_FLAG)
     for task, completed, required in (
         ("promote", "promoted", promoting),
         ("demote", "demoted", demoting),

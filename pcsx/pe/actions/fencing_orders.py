@@ -187,6 +187,8 @@ def _fence_guest(work: WorkingSet, node: Node) -> None:
     operation = "off" if newest_action(container, "start") is None else "reboot"
     fence = fence_action(work, node, operation, required=True, reason="guest is unclean")
     fence.flags |= PSEUDO | RUNNABLE
+
+    # If the container's stop is a pseudo action, the fencing of its host implies it.
     if stop is not None and stop.flags & PSEUDO and stop.node is not None:
         host_fence = fence_action(work, stop.node, required=True)
         new_link(host_fence, fence, FIRST_BLOCKS_THEN | FIRST_IMPLIES_THEN)

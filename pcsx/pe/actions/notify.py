@@ -139,8 +139,11 @@ def _complete_task(work: WorkingSet, clone: Clone, markers: NotifyActions) -> No
             ):
                 action.meta.update(variables)
 
-    if (markers.task != "stop" or clone.is_held) and not events.has_task(markers.task):
+    # Stop notifications are created even if no instance stops, unless the clone is held.
+    is_needed = events.has_task(markers.task) or (markers.task == "stop" and not clone.is_held)
+    if not is_needed:
         return
+
     for rsc in clone.primitives():
         if markers.task in ("stop", "demote"):
             _notify_of_stop_or_demote(work, rsc, markers, variables)

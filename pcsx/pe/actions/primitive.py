@@ -106,7 +106,8 @@ def create_actions(work: WorkingSet, rsc: Primitive) -> None:
     migrates = _handle_multiple_active(plan, current, migrates=migrates)
 
     if rsc.start_pending:
-        ensure_action(work, rsc, "start", rsc.assigned, required=False).flags |= FORCED_IN
+        start = ensure_action(work, rsc, "start", rsc.assigned, required=False)
+        start.flags |= FORCED_IN
     if not moving:
         _decide_restart(plan, current)
 
@@ -166,11 +167,15 @@ def _plan_restart(plan: _Plan) -> None:
     """Create the actions that restart *rsc* in place: required only if it must restart."""
     rsc = plan.rsc
     plan.restarting = True
+
+    # Step down to `STOPPED`.
     role = rsc.role
     while role != Role.STOPPED:
         step_role = NEXT_ROLE[role][Role.STOPPED]
         _create_step_action(plan, role, step_role, required=plan.need_stop)
         role = step_role
+
+    # Step up to the present role again, unless the resource ends up in a lower one.
     if rsc.role <= rsc.next_role and not rsc.blocked:
         while role != rsc.role:
             step_role = NEXT_ROLE[role][rsc.role]

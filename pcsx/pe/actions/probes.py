@@ -159,6 +159,8 @@ def _add_probe(work: WorkingSet, rsc: Primitive, node: Node) -> bool:
         probe.meta["op_target_rc"] = "7"  # expect "not running"
     elif rsc.role == Role.PROMOTED:
         probe.meta["op_target_rc"] = "8"  # expect "promoted"
+
+    # If the probe cannot run, it blocks the start of a resource that is not active yet.
     top: Resource = rsc.top if rsc.top.kind == ResourceKind.CLONE else rsc
     kind = ORDERED if probe.flags & RUNNABLE or top.active else ORDERED | FIRST_BLOCKS_THEN
     order_after_action(work, probe, top, "start", kind)
@@ -254,10 +256,10 @@ def assigned_node(rsc: Resource) -> Node | None:
 def _probe_bundle(work: WorkingSet, bundle: Bundle, node: Node) -> bool:
     created = False
     for replica in bundle.replicas:
-        if replica.ip is not None and _probe(work, replica.ip, node):
-            created = True
-        if replica.child is not None and node is replica.node and _probe(work, replica.child, node):
-            created = True
+        if replica.ip is not None:
+            created |= _probe(work, replica.ip, node)
+        if replica.child is not None and node is replica.node:
+            created |= _probe(work, replica.child, node)
 
         if _probe(work, replica.container, node):
             created = True

@@ -185,7 +185,8 @@ def _create_where_stopped(work: WorkingSet, rsc: Primitive, recurring: _Recurrin
             for probe in actions_on_node(rsc, key_of(rsc, "monitor"), node):
                 new_link(probe, monitor, FIRST_BLOCKS_THEN)
         for stop in actions_on_node(rsc, key_of(rsc, "stop"), node):
-            if not rsc.managed and not (stop.flags | monitor.flags) & OPTIONAL:
+            are_both_required = not (stop.flags | monitor.flags) & OPTIONAL
+            if not rsc.managed and are_both_required:
                 monitor.flags |= OPTIONAL
             if not stop.flags & RUNNABLE:
                 monitor.flags &= ~RUNNABLE

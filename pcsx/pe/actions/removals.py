@@ -81,7 +81,8 @@ def postponed_actions(waiting: Collection[Primitive]) -> set[Action]:
     while pending:
         followers = {link.then for link in pending.pop().after if link.kind} - postponed
         # A stop may be what the waiting resource waits for.
-        pending += (new := [action for action in followers if action.task != "stop"])
+        new = [action for action in followers if action.task != "stop"]
+        pending += new
         postponed.update(new)
     return postponed
 
@@ -124,14 +125,18 @@ def _stop_dependents(
     """Stop or demote the resources that need one in *stopping*, directly or in a chain."""
     needs = removal.needs
     unstoppable = (id for id, _ in needs if any(not rsc.managed for rsc in state.running(id)))
-    # Otherwise a file system would be unmounted under an application that cannot be stopped.
+
+    # Block what an unmanaged resource needs. Otherwise a file system would be unmounted under an
+    # application that cannot be stopped.
     for id in reachable(unstoppable, needs).intersection(stopping):
         for rsc in state.running(id):
             rsc.managed = False
             rsc.blocked = True
+
     # Nothing is interrupted for a stop that cannot follow.
     causes = [id for id in stopping if all(rsc.managed for rsc in state.running(id))]
-    affected = {*causes, *reachable(causes, (link[::-1] for link in needs))}
+    needed_by = ((dependency, dependent) for dependent, dependency in needs)
+    affected = {*causes, *reachable(causes, needed_by)}
     for entry in removal.orders:
         if not entry.is_mandatory or entry.dependency not in affected:
             continue

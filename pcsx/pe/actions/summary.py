@@ -71,6 +71,9 @@ class Summary:
                 for member in group.children
                 if (member_action := newest_action(member, base, node)) is not None
             ]
+
+        # The action of the group is optional only if those of all members are.
+        # `x &= y | ~OPTIONAL` clears `OPTIONAL` in x unless y has it, and leaves the other flags.
         flags = OPTIONAL | RUNNABLE | PSEUDO
         if len(member_actions) < len(group.children) and base not in _STOPPING_TASKS:
             flags &= ~RUNNABLE
@@ -106,7 +109,7 @@ class Summary:
             action.flags &= ~OPTIONAL
         if not runnable and node is None:
             action.flags &= ~RUNNABLE
-        return PSEUDO | (OPTIONAL ^ required) | runnable
+        return PSEUDO | (OPTIONAL ^ required) | runnable  # `OPTIONAL` unless one is required
 
     def _combine_flags(self, actions: list[Action], node: Node | None) -> tuple[int, int]:
         """Return two masks: OPTIONAL if any action is required, RUNNABLE if any is runnable."""

@@ -202,6 +202,7 @@ def _apply_group_primary(
     if not group.is_assigned:
         return
     if group.collocated:
+        # A mandatory colocation needs the whole group, and the last member depends on all others.
         member = group.children[-1 if colocation.score >= INFINITY else 0]
         apply_primary_to_dependent(work, dependent, member, colocation)
     elif colocation.score < INFINITY:
@@ -297,11 +298,14 @@ def _prefer_serving(work: WorkingSet, dependent: Resource, instances: list[Resou
         for instance in instances
         for node in nodes_of(instance)
     }
+
     # Its start would wait for a promotion, which may last as long as a copy of all the data.
     members = (rsc for instance in instances for rsc in instance.primitives())
     is_changing = any(rsc.pending_task or rsc.role != rsc.next_role for rsc in members)
-    if not {True, False} <= {*serves.values()} or is_changing:
+    is_mixed = True in serves.values() and False in serves.values()
+    if not is_mixed or is_changing:
         return
+
     for node, score in dependent.allowed.items():
         if serves.get(node) and score >= 0:
             dependent.allowed[node] = add_scores(score, INFINITY // 2)
@@ -326,13 +330,13 @@ def _prioritize_by_clone(dependent: Resource, clone: Clone, colocation: Colocati
         if any(
             attribute_of(clone, node, colocation.attribute) == value for node in nodes_of(instance)
         ):
-            change = colocation.score
-            break
-    else:
-        if colocation.score >= INFINITY:
-            dependent.promotion_priority = NEVER
-        return
-    dependent.promotion_priority = add_scores(dependent.promotion_priority, change)
+            dependent.promotion_priority = add_scores(
+                dependent.promotion_priority, colocation.score
+            )
+            return
+
+    if colocation.score >= INFINITY:
+        dependent.promotion_priority = NEVER
 
 
 def _forbid_promotion_without_primary(

@@ -44,7 +44,8 @@ def promote_failing_last(work: WorkingSet, clone: Clone) -> None:
         if candidates and _is_rated(next(iter(candidates))):
             scores = {node: instance.promotion_priority for node, instance in candidates.items()}
             chosen = candidates[_choose(work, (clone, True), scores)]
-            instances.insert(rank, instances.pop(instances.index(chosen)))
+            instances.remove(chosen)
+            instances.insert(rank, chosen)
 
 
 def _choose(work: WorkingSet, first: Need, scores: ScoreTable) -> Node:
@@ -58,7 +59,9 @@ def _choose(work: WorkingSet, first: Need, scores: ScoreTable) -> Node:
     needs = needs_of(first, _should_run)
     failing = _failing_resources(work, needs, best)
     has_drawback = failing or _lacks_watchdog(best, needs)
-    # Otherwise a new rating, or one stopped member, would move the resources that are running.
+
+    # Stay if any of the resources is there already. Otherwise a new rating, or one stopped member,
+    # would move the resources that are running.
     if not has_drawback or any(_is_on(need, best) for need in needs):
         return best
 
@@ -66,6 +69,7 @@ def _choose(work: WorkingSet, first: Need, scores: ScoreTable) -> Node:
     for node in others:
         failing_there = _failing_resources(work, needs, node)
         is_safer = _lacks_watchdog(chosen, needs) and not _lacks_watchdog(node, needs)
+        # `<` compares sets: nothing may fail there that does not fail here.
         is_better = failing_there < failing or (failing_there == failing and is_safer)
         if not is_better or not _can_replace(work, needs, node, best):
             continue

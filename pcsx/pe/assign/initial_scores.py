@@ -152,6 +152,7 @@ def _add_stickiness(work: WorkingSet, rsc: Primitive) -> None:
 
 
 def _apply_thresholds(work: WorkingSet, node: Node) -> None:
+    # A shortcut: check only the resources that are named in a `fail-count-NAME[:N]#OPERATION`.
     names = {
         name.removeprefix(_FAIL_COUNT_PREFIX).rpartition("#")[0].partition(":")[0].lower()
         for name in node.attrs

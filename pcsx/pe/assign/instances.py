@@ -96,9 +96,14 @@ def _compare_starts(
     """Return a negative number if *left* was started by an earlier transition than *right*."""
     left_start = _start_transition(work, left, left_node)
     right_start = _start_transition(work, right, right_node)
-    if left_start is None or right_start is None or left_start[0] != right_start[0]:
+    if left_start is None or right_start is None:
+        return 0
+
+    left_uuid, left_number = left_start
+    right_uuid, right_number = right_start
+    if left_uuid != right_uuid:
         return 0  # the numbers come from different DCs
-    return left_start[1] - right_start[1]
+    return left_number - right_number
 
 
 def _start_transition(work: WorkingSet, instance: Resource, node: Node) -> tuple[str, int] | None:
@@ -190,7 +195,7 @@ def distribute(
         if not is_usable(current, instance.allowed.get(current, NEVER)):
             continue
 
-        assigned += _try_current_node(
+        stays = _try_current_node(
             work,
             collective,
             instance,
@@ -198,6 +203,8 @@ def distribute(
             tries=max_total - assigned,
             max_per_node=max_per_node,
         )
+        if stays:
+            assigned += 1
 
     # Then the remaining instances go wherever there is room.
     for instance in instances:

@@ -102,7 +102,7 @@ def _await_first_results(work: WorkingSet, need: Need) -> None:
 
 
 def can_take(work: WorkingSet, node: Node, needs: dict[Need, bool]) -> bool:
-    """Return whether all of *needs* could run on *node*."""
+    """Return whether all of *needs* could run on *node*. The values say which of them can move."""
     if not node.available:
         return False
     for need, can_move in needs.items():

@@ -17,6 +17,7 @@ from pcsx.pe.scores import NEVER
 from pcsx.pe.sorting import merge_sorted
 
 RankKey = tuple[int, int, bool, str]
+"""The negated score, the number of resources, whether it is a move, and the name. Lowest wins."""
 
 
 def current_node(rsc: Resource) -> Node | None:

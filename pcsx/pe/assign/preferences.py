@@ -220,7 +220,8 @@ class _ColocationWalk:
         """Return a copy of *table* plus the weighted scores of *source*."""
         nonnegative = mode & NONNEGATIVE
 
-        # A shortcut for the most frequent case, which needs no table of best scores.
+        # A shortcut for the most frequent case, which needs no table of best scores. Each node gets
+        # `add_scores(score, old)`, but the call is skipped where it would return *old*.
         if (
             self.has_no_guests
             and factor == 1.0
@@ -250,12 +251,17 @@ class _ColocationWalk:
         merged: ScoreTable = {}
         for (node, old), score in zip(table.items(), best, strict=True):
             merged[node] = old
+
+            # In a negative colocation, a node that the source avoids normally gains nothing.
             if factor < 0 and score < 0 and not (counts_double_negatives and stickiness < -score):
                 continue
             if nonnegative and old == UNUSABLE:
                 continue
 
             new = add_scores(multiply(factor, score), old)
+
+            # Instead of becoming negative, a positive score becomes `UNUSABLE`, and 0 stays 0.
+            # `_merge_preferences` turns `UNUSABLE` into 1 at the end.
             if nonnegative and new < 0:
                 if old > 0:
                     new = UNUSABLE

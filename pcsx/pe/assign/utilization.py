@@ -52,7 +52,10 @@ def forbid_full_nodes(work: WorkingSet, rsc: Primitive) -> Node | None:
 
 
 def table_copies(rsc: Resource) -> int:
-    """Return how often the scores of *rsc* were copied: once for each colocation."""
+    """Return how often Pacemaker would have copied the scores of *rsc*: once for each colocation.
+
+    That affects the order of its hash table, which breaks ties (`table_order.py`).
+    """
     return len(this_with(rsc)) + len(with_this(rsc))
 
 
@@ -101,6 +104,8 @@ def _requires_same_node(colocation: Colocation, dependent: Resource, primary: Re
         return False
     inner = role_resource(dependent)
     parent = inner.parent
+
+    # For a promotable instance that has a node, the colocation affects only its role.
     if (
         colocation.dependent_role >= Role.UNPROMOTED
         and parent is not None
@@ -108,6 +113,7 @@ def _requires_same_node(colocation: Colocation, dependent: Resource, primary: Re
         and inner.is_assigned
     ):
         return False
+
     return _role_fits(colocation.dependent_role, inner) and _role_fits(
         colocation.primary_role, role_resource(primary)
     )

@@ -155,6 +155,7 @@ def _paired_instance(work: WorkingSet, rsc: Primitive, other: Resource) -> Resou
 def _is_followed(
     rsc: Primitive, other: Resource, paired: Resource | bool | None, link: OrderLink
 ) -> bool:
+    """Return whether a restart of *other* passes along *link*. See also `_paired_instance`."""
     if link.given & FIRST_IMPLIES_THEN:
         return True
     member = link.then.rsc
@@ -191,7 +192,7 @@ def _order_after_stops(ordering: Ordering) -> None:
     ):
         return
 
-    kind = ORDERED | ordering.kind & (UNLESS_FIRST_MIGRATES | SAME_NODE_ONLY)
+    kind = ORDERED | (ordering.kind & (UNLESS_FIRST_MIGRATES | SAME_NODE_ONLY))
     if ordering.kind in (FREES_CAPACITY, ANTI_COLOCATION):
         kind = ordering.kind
 

@@ -79,6 +79,8 @@ class FormerOrders:
             if _is_interrupted_by_change(rsc)
             for stop in _required_actions(rsc, "stop")
         ]
+
+        # Skip a resource that needs another one that stops, because its stop is not the last.
         earlier = {entry.dependent for entry in self._needing([id for id, _, _ in stops])}
         for id, dependency, stop in stops:
             if id in earlier:

@@ -64,7 +64,9 @@ def _matching_resources(work: WorkingSet, pattern: str) -> list[tuple[Resource, 
             f"A location constraint is ignored, because its pattern {pattern} is invalid: {error}."
         )
         return []
-    return [(rsc, match or ()) for rsc, match in matches if (match is None) is inverted]
+    if inverted:
+        return [(rsc, ()) for rsc, match in matches if match is None]
+    return [(rsc, match) for rsc, match in matches if match is not None]
 
 
 def _add_location(
@@ -163,13 +165,14 @@ def _scores_by_rule(
 
 def _uses_params(rule: objects.Rule) -> bool:
     """Return whether *rule* compares node attributes with the resource's parameters."""
-    return any(
-        _uses_params(condition)
-        if isinstance(condition, objects.Rule)
-        else isinstance(condition, objects.Expression)
-        and (condition.value_source or "").lower() == "param"
-        for condition in rule.conditions
-    )
+    for condition in rule.conditions:
+        if isinstance(condition, objects.Rule) and _uses_params(condition):
+            return True
+        if isinstance(condition, objects.Expression):
+            source = (condition.value_source or "").lower()
+            if source == "param":
+                return True
+    return False
 
 
 def _attribute_score(rsc: Resource, node: Node, attribute: str) -> int | None:

@@ -95,6 +95,7 @@ def _order_options(
             score = resource_set.score
         if resource_set.symmetrical is not None:
             symmetrical = resource_set.symmetrical
+
     name = _MANDATORY
     if kind in (_MANDATORY, _OPTIONAL, _SERIALIZE):
         name = kind
@@ -102,6 +103,7 @@ def _order_options(
         work.notices.append(f"{constraint.id}: {kind} is not a valid order kind; using Mandatory")
     elif score is not None and (score_of(score) or 0) == 0:
         name = _OPTIONAL
+
     parsed = parse_bool(symmetrical) if symmetrical is not None else None
     symmetric = name != _SERIALIZE and parsed is not False
     return _OrderOptions(constraint.id or "", name, symmetric)

@@ -94,6 +94,9 @@ class Propagation:
         for link in reversed(then.before):
             kind = link.kind
             first = link.first
+
+            # Skip a link that was dropped, or that is passive and does not begin at a collective
+            # resource.
             if not kind & ~_PASSIVE_KINDS and (
                 not kind or first.rsc is None or first.rsc.kind == ResourceKind.PRIMITIVE
             ):
@@ -151,6 +154,7 @@ class Propagation:
             return self._apply_effects(
                 link, flags_seen_from(first, then_node), flags_seen_from(then, first_node)
             )
+        # *then* waits for the completion instead, so replace the link.
         if new_link(awaited, then, kind):
             link.kind = 0
             return _THEN_CHANGED
@@ -162,7 +166,7 @@ class Propagation:
         then = link.then
         node = then.node
         if link.kind & FIRST_IMPLIES_SAME_NODE_THEN:
-            link.kind = link.kind & ~FIRST_IMPLIES_SAME_NODE_THEN | FIRST_IMPLIES_THEN
+            link.kind = (link.kind & ~FIRST_IMPLIES_SAME_NODE_THEN) | FIRST_IMPLIES_THEN
             node = first.node
 
         kind = link.kind
@@ -171,7 +175,7 @@ class Propagation:
             if kind & effect:
                 changed |= self._apply_effect(effect, link, node, first_flags)
 
-        if kind & FIRST_FORCES_THEN_IN and first_flags & (RUNNABLE | OPTIONAL) == RUNNABLE:
+        if kind & FIRST_FORCES_THEN_IN and first_flags & RUNNABLE and not first_flags & OPTIONAL:
             then.flags |= FORCED_IN
         if kind & THEN_FORCES_FIRST_IN and not then_flags & OPTIONAL:
             first.flags |= FORCED_IN
@@ -466,7 +470,7 @@ def _restart(first: Action, then: Action, flags: int) -> None:
         _clear_flag(first, OPTIONAL, then)
     if not then.flags & MIGRATABLE:
         _clear_flag(first, MIGRATABLE, then)
-    if not first.flags & (OPTIONAL | RUNNABLE):
+    if not first.flags & (OPTIONAL | RUNNABLE):  # it is required, but cannot run
         _clear_flag(then, RUNNABLE, first)
 
 
@@ -493,7 +497,7 @@ def _block(first: Action, then: Action, flags: int) -> None:
 
 
 def _migration_chain(first: Action, then: Action, flags: int) -> None:
-    if then.flags & (MIGRATABLE | RUNNABLE) != MIGRATABLE | RUNNABLE:
+    if not (then.flags & MIGRATABLE and then.flags & RUNNABLE):
         _clear_flag(first, RUNNABLE, then)
     if not then.flags & OPTIONAL:
         _clear_flag(first, OPTIONAL, then)
@@ -506,6 +510,7 @@ def _fall_back_from_migration(first: Action, then: Action, flags: int) -> None:
 
 
 def _asymmetric(first: Action, then: Action, flags: int) -> None:
+    """Block *then* if *first* cannot run, unless it is optional and has nothing left to do."""
     rsc = then.rsc
     if first.flags & RUNNABLE or rsc is None:
         return

@@ -154,12 +154,17 @@ def first_reason(
 def _join_node_reasons(rows: list[NodeVerdict]) -> StopReason:
     """Return the first reason of each of the first few nodes."""
     failures = {row.statements[0].undated for row in rows}
+
+    # If all nodes have the same failure, it is stated once.
     if len(rows) > 1 and len(failures) == 1 and (failure := failures.pop()):
         nodes = listed([row.node for row in rows]) if len(rows) <= _NODES_MAX else "every node"
         return StopReason(f"on {nodes}, it {failure}", "failed")
+
     reasons = {row.node: row.statements[0] for row in rows[:_NODES_MAX]}
     more = ", …" if len(rows) > _NODES_MAX else ""
     text = "; ".join(f"{node}: {reason.text}" for node, reason in reasons.items()) + more
+
+    # The brief form groups the nodes that have the same reason.
     grouped: dict[str, list[str]] = {}
     for node, reason in reasons.items():
         ending = more if node == next(reversed(reasons)) else ""

@@ -331,10 +331,15 @@ def planned_placement(
         node = rsc.assigned
         if node is None or rsc.next_role <= Role.STOPPED:
             continue
-        is_blocked = is_start_blocked(rsc)
-        state = "waits" if is_blocked else rsc.next_role.label if rsc.managed else "left alone"
         if not rsc.managed and node not in rsc.active:
             continue
+
+        if is_start_blocked(rsc):
+            state = "waits"
+        elif rsc.managed:
+            state = rsc.next_role.label
+        else:
+            state = "left alone"
         placements.add((rsc.base_id, node.name, state))
     return frozenset(placements)
 
@@ -345,11 +350,9 @@ def compare_placements(
     transition: Transition,
 ) -> RemedyOutcome:
     """Return the difference between the placement *before* and *after*, with the action counts."""
-    new = {place for place in after - before if place[2] != "waits"}
+    new_nodes = {node for _, node, state in after - before if state != "waits"}
     counts = {"start": 0, "stop": 0}
     for action in transition.actions:
         if action.task in _COUNTED_TASKS and action.kind != "pseudo_event":
             counts[action.task] = counts.get(action.task, 0) + 1
-    return RemedyOutcome(
-        bool(new), tuple(sorted({place[1] for place in new})), tuple(counts.items())
-    )
+    return RemedyOutcome(bool(new_nodes), tuple(sorted(new_nodes)), tuple(counts.items()))

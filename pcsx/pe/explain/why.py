@@ -201,6 +201,7 @@ class Explainer:
         if used and all(self._is_anonymous_instance(primitive) for primitive in spare):
             return used
 
+        # Of the unused anonymous instances, only the first is kept.
         anonymous = [primitive for primitive in spare if primitive.anonymous_clone is not None]
         return [
             primitive
@@ -522,9 +523,13 @@ class Explainer:
     def _node_reasons(self, rsc: Primitive, node: Node, verdict: str) -> Iterator[Statement]:
         if not node.available and (state := unavailable_reason(node)):
             yield Statement(state)
+
+        # Show the reasons that agree with the verdict, and the neutral ones.
         weighed = list(self._weigh_node(rsc, node))
         is_excluded = verdict == "no"
         yield from (reason for reason, sign in weighed if (sign < 0) is is_excluded or not sign)
+
+        # If nothing but reasons in favour was recorded, find what excludes the node.
         if is_excluded and node.available and all(sign > 0 for _, sign in weighed):
             missing_primary = next(
                 (
@@ -602,7 +607,7 @@ class Explainer:
         return ""
 
     def _weigh_node(self, rsc: Primitive, node: Node) -> Iterator[tuple[Statement, int]]:
-        """Yield each reason with its sign: for (1) or against (-1) running *rsc* on *node*."""
+        """Yield each reason with its sign: for (1), against (-1) or neutral (0) about *node*."""
         yield from self._failures_on(rsc, node)
         for reason in self.applicable_reasons(rsc):
             for text, sign in self._weigh_reason(rsc, node, reason):
@@ -800,7 +805,7 @@ def start_of(rsc: Primitive) -> Action | None:
 def _will_start(rsc: Primitive) -> bool:
     """Return whether *rsc* starts or restarts."""
     start = start_of(rsc)
-    return start is not None and not start.flags & OPTIONAL and start.flags & RUNNABLE != 0
+    return start is not None and not start.flags & OPTIONAL and bool(start.flags & RUNNABLE)
 
 
 def intended_stop(rsc: Resource | None) -> str:

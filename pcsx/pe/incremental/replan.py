@@ -218,7 +218,7 @@ def _parse_changes(
 
         known[uname] = {history.id: history for history in histories}
         if len(known[uname]) != len(histories):
-            touched.add((uname, ""))
+            touched.add((uname, ""))  # a duplicate name; "" has no owner, which forces a full run
         touched |= {(uname, name) for name in (before or {}) if name not in known[uname]}
 
         if state.lrm is not None:
@@ -237,9 +237,9 @@ def _changed_fail_counts(
     cache: _CachedRun, old: _ParsedCib, new: _ParsedCib
 ) -> set[tuple[str, str]]:
     """Return the resources whose fail counts differ. Raise if the nodes differ in anything else."""
-    if _significant_attributes(old) != _significant_attributes(new) or list(old.states) != list(
-        new.states
-    ):
+    if _significant_attributes(old) != _significant_attributes(new):
+        raise _NotLocalError
+    if list(old.states) != list(new.states):
         raise _NotLocalError
 
     changed: set[tuple[str, str]] = set()
@@ -309,9 +309,10 @@ def _plan_part(
         or _cluster_state_of(work, transition) != cache.cluster_state
         or any(counts[id] != cache.placed_counts[id] for id in chosen)
         or list(counts) != [id for id in cache.placed_counts if id in chosen]
-        # Its trial placement has not shown whether the omitted resources would move.
+        # A retry needs a full run: its trial placement has not covered the omitted resources.
         or any(reason.why is Why.RETRYING for reason in transition.reasons)
-        # Otherwise the DC would not learn that a resource is managed again, and not probe it.
+        # So does a change of what is held. Otherwise the DC would not learn that a resource is
+        # managed again, and not probe it.
         or held_scopes(work) != held_scopes_among(work, cache.state_unmanaged)
     ):
         raise _NotLocalError
@@ -451,15 +452,18 @@ def _update_cache(
     """Replace the stored results of *chosen* with new ones."""
     tops = top_level_ids(work)
     join_related(cache.cells, work, tops)
+
     for rsc, top in tops.items():
         for name in (rsc.id, rsc.base_id, rsc.history_name):
             if name is not None:
                 known = cache.names.setdefault(name.lower(), top)
                 cache.cells.join(known, top)
+
     cache.unsettled = {
         id for id in cache.unsettled if id in cache.placed_counts and id not in chosen
     }
     cache.unsettled |= unsettled_members(work, tops)
+
     if len(chosen) == len(cache.placed_counts):
         cache.reasons = {}
     for id in [id for id in cache.reasons if _find_owner(cache, id) in chosen]:

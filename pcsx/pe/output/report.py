@@ -41,7 +41,7 @@ def resource_lines(work: WorkingSet, chosen: Sequence[Resource], *, depth: int =
     """Return the status lines of *chosen* in Pacemaker's format."""
     status = StatusReport(work, pending=True, unobserved=unobserved_nodes(work))
     for rsc in chosen:
-        if not (rsc.removed and not is_active(rsc, partly=True)):
+        if not rsc.removed or is_active(rsc, partly=True):
             status.resource(rsc, depth)
     return status.lines
 
@@ -156,7 +156,7 @@ class StatusReport:
         self.add_item(depth, f"Clone Set: {clone.id} [{inner}]{_in_parentheses(words)}:")
         if clone.globally_unique:
             for instance in clone.children:
-                if not (instance.removed and not is_active(instance, partly=True)):
+                if not instance.removed or is_active(instance, partly=True):
                     self.resource(instance, depth + 1)
             return
         promoted, started = self.instances(clone, depth + 1)
@@ -378,7 +378,7 @@ def _health_colour(value: str, colours: dict[str, int]) -> str:
         return ""
     if number <= colours["red"]:
         return "RED"
-    is_yellow = number <= colours["yellow"] != colours["green"]
+    is_yellow = number <= colours["yellow"] and colours["yellow"] != colours["green"]
     return "YELLOW" if is_yellow else ""
 
 

@@ -132,20 +132,19 @@ class _Player:
         """Write the current status."""
         if self.plan.quiet:
             return
+
         in_maintenance = work.options.maintenance_mode
         if in_maintenance:
-            self.write(*_BANNER)
+            self.write(*_BANNER, "")
+
         total, disabled, blocked = instance_counts(work)
         if disabled or blocked:
-            if in_maintenance:
-                self.write("")
-            in_maintenance = True
             self.write(
                 f"{disabled} of {total} resource instances DISABLED and {blocked} BLOCKED "
-                "from further action due to failure"
+                "from further action due to failure",
+                "",
             )
-        if in_maintenance:
-            self.write("")
+
         self.write("Current cluster status:", *StatusReport(work, pending=True).whole())
         self.write_details(work)
 

@@ -67,7 +67,8 @@ def down_resources(work: WorkingSet) -> set[str]:
     failed = {name.rpartition("#")[0] for name in _attribute_suffixes(work, "fail-count-")}
     instances = [rsc for rsc in _services(work) if history_name(rsc) in failed] if failed else []
     placed = {history_name(rsc) for rsc in instances if rsc.assigned is not None}
-    return {*map(history_name, instances)} - placed | {*map(history_name, manually_run(work))}
+    unplaced = {*map(history_name, instances)} - placed
+    return unplaced | {*map(history_name, manually_run(work))}
 
 
 def manually_run(work: WorkingSet) -> Iterator[Primitive]:
@@ -159,7 +160,9 @@ def as_busy(work: WorkingSet, targets: Sequence[ProbeTarget]) -> list[tuple[str,
     manual stop. The probes before a retry do not, or one that hangs would delay every failover.
     """
     busy = [(rsc.id, node.name) for rsc, node in targets]
-    if not all(map(scopes.is_down_scope, work.cib.attributes.get(scopes.DUE, "").split())):
+    due = work.cib.attributes.get(scopes.DUE, "").split()
+    is_only_before_retries = all(map(scopes.is_down_scope, due))
+    if not is_only_before_retries:
         busy += [("", node.name) for _, node in targets]
     return busy + [(rsc.id, rsc.assigned.name) for rsc in manually_run(work) if rsc.assigned]
 

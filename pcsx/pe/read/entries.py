@@ -25,7 +25,7 @@ from pcsx.pe.model import (
 )
 from pcsx.pe.read import migrations
 from pcsx.pe.read.active import block
-from pcsx.pe.read.expiry import is_expired
+from pcsx.pe.read.expiry import check_expiry
 from pcsx.pe.read.operations import on_fail, role_after_failure
 from pcsx.pe.reasons import Why
 from pcsx.pe.recovery.fence_limits import reason_to_spare
@@ -105,16 +105,13 @@ class HistoryReader:
     def process_entry(self, entry: HistoryOperation) -> None:
         """Process one entry."""
         rsc = self.rsc
-        expired = is_expired(self.work, rsc, self.node, entry, entry.status)
-        maskable = (
-            entry.task == "monitor"
-            and entry.interval_ms == 0
-            and (
-                entry.exit_code in (_RC_INVALID_PARAMETER, _RC_NOT_INSTALLED)
-                or entry.status == _NOT_INSTALLED
-            )
+        expired = check_expiry(self.work, rsc, self.node, entry, entry.status)
+        is_probe = entry.task == "monitor" and entry.interval_ms == 0
+        agent_cannot_work = is_probe and (
+            entry.exit_code in (_RC_INVALID_PARAMETER, _RC_NOT_INSTALLED)
+            or entry.status == _NOT_INSTALLED
         )
-        masked = maskable and not rsc.in_bundle
+        masked = agent_cannot_work and not rsc.in_bundle
 
         status, code = self.remap_result(entry, masked=masked, expired=expired)
         if expired and self.should_skip_expired(entry, code, masked=masked):
@@ -134,7 +131,11 @@ class HistoryReader:
     def remap_result(
         self, entry: HistoryOperation, *, masked: bool, expired: bool
     ) -> tuple[int, int]:
-        """Return the effective status and exit code, and set the role that they imply."""
+        """Return the effective status and exit code.
+
+        This also sets the role that they imply, and blocks a resource whose stop has failed for
+        good on a node that cannot be fenced.
+        """
         status = entry.status
         code = entry.exit_code
         code = _DEGRADED_CODES.get(code, code)
@@ -186,7 +187,7 @@ class HistoryReader:
             block(self.rsc)
 
     def should_skip_expired(self, entry: HistoryOperation, code: int, *, masked: bool) -> bool:
-        """Return whether an expired entry is ignored."""
+        """Return whether an expired entry is ignored. A probe or monitor is then run again."""
         # An old probe result is forgotten, so that the resource is probed again.
         if masked and entry.exit_code != entry.expected:
             if self.rsc.role <= Role.STOPPED:
@@ -303,8 +304,10 @@ class HistoryReader:
         if result == OnFail.FENCE and reason_to_spare(rsc, self.node):
             result = OnFail.BLOCK
         if self.is_never_started:
-            status = _ERROR_HARD if status == _ERROR_FATAL else status
-            result = OnFail.RESTART if result == OnFail.STOP else result
+            if status == _ERROR_FATAL:
+                status = _ERROR_HARD
+            if result == OnFail.STOP:
+                result = OnFail.RESTART
 
         if status == _NOT_INSTALLED:
             if result == OnFail.IGNORE:

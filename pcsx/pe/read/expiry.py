@@ -21,10 +21,14 @@ _VALID_PROBE_CODES: Final = frozenset((0, 7, 8, 190, 191))
 _STATUS_NOT_INSTALLED: Final = 7
 
 
-def is_expired(
+def check_expiry(
     work: WorkingSet, rsc: Primitive, node: Node, entry: HistoryOperation, status: int
 ) -> bool:
-    """Return whether *entry* has expired. Clear fail counts that have expired."""
+    """Return whether *entry* has expired, and act on it.
+
+    This changes *work* and *rsc*: it schedules the clearing of fail counts, asks for a recheck when
+    a failure will expire, and cancels the timeout of a failure with `on-fail=block`.
+    """
     # A missing agent does not come back with time, so this result never expires.
     if status == _STATUS_NOT_INSTALLED:
         return False
@@ -33,18 +37,18 @@ def is_expired(
         return False
 
     is_last_failure = entry.id.endswith("_last_failure_0")
-    expired = rsc.failure_timeout_ms > 0 and _has_timed_out(work, rsc, node, entry)
-    reason = ""
+    expired = rsc.failure_timeout_ms > 0 and _check_timeout(work, rsc, node, entry)
+    clear_reason = ""
 
     if expired and failures_of(rsc, node).count > 0:
         # The entry is kept if a newer failure on the node has not expired yet.
         has_newer_failure = fail_count(work, rsc, node, operation=entry) != 0
-        if has_newer_failure or _is_recovering(work, rsc, node):
+        if has_newer_failure or _postpone_if_recovering(work, rsc, node):
             expired = False
         else:
-            reason = "it expired"
+            clear_reason = "it expired"
     elif expired and is_last_failure and rsc.reconnect_ms:
-        reason = "reconnect interval is set"
+        clear_reason = "reconnect interval is set"
 
     if (
         not expired
@@ -52,10 +56,10 @@ def is_expired(
         and entry.task in ("start", "monitor")
         and parameters_changed(work, rsc, node, entry)
     ):
-        reason = "resource parameters have changed"
+        clear_reason = "resource parameters have changed"
 
-    if reason:
-        clear_failures(work, rsc, node, reason)
+    if clear_reason:
+        clear_failures(work, rsc, node, clear_reason)
 
     # A probe that found out the resource's state stays valid.
     if expired and entry.task == "monitor" and entry.interval_ms == 0:
@@ -67,7 +71,7 @@ def _is_unfinished(entry: HistoryOperation) -> bool:
     return entry.status == PENDING and not entry.interval_ms
 
 
-def _is_recovering(work: WorkingSet, rsc: Primitive, node: Node) -> bool:
+def _postpone_if_recovering(work: WorkingSet, rsc: Primitive, node: Node) -> bool:
     """Return whether an operation that began before the last failure timed out is still running.
 
     The failure then stays, because a resource whose recovery hangs would otherwise look healthy.
@@ -83,17 +87,22 @@ def _is_recovering(work: WorkingSet, rsc: Primitive, node: Node) -> bool:
     return True
 
 
-def _has_timed_out(work: WorkingSet, rsc: Primitive, node: Node, entry: HistoryOperation) -> bool:
-    """Return whether the failure timeout has passed since *entry*."""
+def _check_timeout(work: WorkingSet, rsc: Primitive, node: Node, entry: HistoryOperation) -> bool:
+    """Return whether the failure timeout has passed since *entry*.
+
+    If *entry* is a failure that will time out later, schedule a recheck for then.
+    """
     if entry.changed_s < 0:
         return False
-    # The call has side effects: it cancels the timeout of a failure with `on-fail=block`, and
-    # schedules a recheck.
+
+    # `fail_count` is called only for its side effects: it schedules a recheck, and sets
+    # `rsc.failure_timeout_ms` to 0 after a failure with `on-fail=block`. So read the timeout after.
     if failures_of(rsc, node).count > 0:
         fail_count(work, rsc, node, operation=entry)
     timeout_s = seconds_of(rsc.failure_timeout_ms)
     if timeout_s == 0 or _waits_for_fencing(work, rsc, entry):
         return False
+
     if work.now_s < entry.changed_s + timeout_s:
         if entry.exit_code != entry.expected:
             work.recheck_by(entry.changed_s + timeout_s, rsc)

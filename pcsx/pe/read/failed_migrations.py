@@ -138,7 +138,8 @@ def _evaluate(
         # Without its XML file, VirtualDomain answers "not running" for a guest that runs.
         stopped.remove(node)
 
-    if len(running) > 1 or len(running) + len(stopped) < len(ends):
+    has_unclear_probe = len(running) + len(stopped) < len(ends)
+    if len(running) > 1 or has_unclear_probe:
         must_stop = rsc.target_role == Role.STOPPED or any(end.shutting_down for end in ends)
         migration.outcome = MigrationOutcome.ABANDONED if must_stop else MigrationOutcome.UNKNOWN
     elif not running:
@@ -162,9 +163,16 @@ def split_history(
     migration = work.failed_migrations.get(rsc)
     if migration is not None and node in migration.ends and migration.is_in_doubt:
         return [], failure
-    if failure is None or (migration is None and not is_superseded(work, rsc, node, failure)):
+
+    if failure is None:
         return _without_ended_monitors(entries), None
-    return _without_ended_monitors([e for e in entries if not _has_failed(e)]), failure
+
+    # The usual rules also read a failure that is neither open nor obsolete.
+    if migration is None and not is_superseded(work, rsc, node, failure):
+        return _without_ended_monitors(entries), None
+
+    others = [entry for entry in entries if not _has_failed(entry)]
+    return _without_ended_monitors(others), failure
 
 
 def is_superseded(work: WorkingSet, rsc: Primitive, node: Node, entry: HistoryOperation) -> bool:

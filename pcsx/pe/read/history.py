@@ -24,7 +24,7 @@ from pcsx.pe.read.consequences import (
     reset_inactive,
 )
 from pcsx.pe.read.entries import HistoryReader
-from pcsx.pe.read.expiry import is_expired
+from pcsx.pe.read.expiry import check_expiry
 from pcsx.pe.read.failures import has_fail_counts
 from pcsx.pe.read.index import HistoryIndex, in_order
 from pcsx.pe.read.nodes import remote_node
@@ -101,6 +101,7 @@ def _is_marked_lost(state: objects.NodeState) -> bool:
 
 
 def _must_wait(work: WorkingSet, node: Node) -> bool:
+    """Return whether the histories of *node* must be left to a later pass, or until the end."""
     options = work.options
     connection = node.connection
     if node.is_guest:
@@ -233,7 +234,7 @@ def _read_protected(
     node = reader.node
     entries, failure = failed_migrations.split_history(work, rsc, node, entries)
     reader.read(entries)
-    if failure is not None and not is_expired(work, rsc, node, failure, failure.status):
+    if failure is not None and not check_expiry(work, rsc, node, failure, failure.status):
         reader.record(failure)
     if (role := failed_migrations.presumed_role(work, rsc, node)) is not None:
         rsc.role = role
@@ -272,10 +273,11 @@ def _read_lock(
 
 def find_resource(work: WorkingSet, node: Node, name: str) -> Primitive | None:
     """Return the resource or clone instance that a history called *name* on *node* belongs to."""
-    first = work.by_id.get(name)
-    if isinstance(first, Primitive) and first.globally_unique:
-        return first  # the name is unambiguous
+    exact = work.by_id.get(name)
+    if isinstance(exact, Primitive) and exact.globally_unique:
+        return exact  # the name is unambiguous
 
+    # A name that is not known stands for an instance of an anonymous clone, if there is one.
     resource = _by_name(work, name)
     if resource is None:
         match = _NUMBERED.fullmatch(name)
@@ -326,6 +328,8 @@ def _instance_for(work: WorkingSet, clone: Clone, node: Node, base: str) -> Prim
     chosen: Primitive | None = None
     already_active = False
 
+    # Prefer the instance that is already on *node* without this member, and else the first unused
+    # one. If the member is active there already, a new instance is added below.
     for instance in clone.children:
         current_node = None  # where it is active, or has a pending operation other than a probe
         for part in instance.children or (instance,):

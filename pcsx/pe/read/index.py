@@ -102,15 +102,20 @@ def compare(left: HistoryOperation, right: HistoryOperation) -> int:
     right_call = right.call_id
     if left_call == PENDING and right_call == PENDING:
         return 0
+
+    # On one node, the call ids of finished operations decide.
     if same_node:
         if 0 <= left_call < right_call:
             return -1
         if 0 <= right_call < left_call:
             return 1
+
+    # Between nodes, or for one call, the times decide if both are known.
     if (left_call >= 0 and left_call == right_call) or not same_node:
         if min(left.changed_s, right.changed_s) < 0:
             return 0
         return (left.changed_s > right.changed_s) - (left.changed_s < right.changed_s)
+
     return _compare_pending(left, right)
 
 
@@ -138,17 +143,20 @@ def in_order(entries: tuple[HistoryOperation, ...]) -> list[HistoryOperation]:
     ordered = list(reversed(entries))
     if len(ordered) < 2:
         return ordered
+
+    # A shortcut for the usual case: finished operations on one node, each with its own call id.
     calls = {entry.call_id for entry in ordered}
     nodes = {entry.get("on_node") for entry in ordered}
     if len(calls) == len(ordered) and min(calls) >= 0 and len(nodes) == 1:
         ordered.sort(key=lambda entry: entry.call_id)
-    else:
-        return merge_sorted(ordered, compare)
-    return ordered
+        return ordered
+    return merge_sorted(ordered, compare)
 
 
 def since_start(entries: list[HistoryOperation]) -> list[HistoryOperation]:
     """Return those of the ordered *entries* that belong to the current run of the resource."""
+    # These are indexes into *entries*, or -1 for none. The last two are the first entries since
+    # the last stop that imply a start.
     stop = start = implied_monitor = implied_role = -1
     for index, entry in enumerate(entries):
         task = entry.task
@@ -161,6 +169,7 @@ def since_start(entries: list[HistoryOperation]) -> list[HistoryOperation]:
                 implied_monitor = index
         elif task in ("promote", "demote") and implied_role <= stop:
             implied_role = index
+
     # Without a recorded start, the first entry that shows the resource running stands in for it.
     if start == -1:
         start = implied_role if implied_role != -1 else implied_monitor

@@ -11,7 +11,7 @@ from pcsx.cib.objects import HistoryOperation
 from pcsx.pe.model import Node, Primitive, Role, WorkingSet
 from pcsx.pe.read.active import add_active
 from pcsx.pe.read.failed_migrations import is_superseded
-from pcsx.pe.read.index import HistoryIndex
+from pcsx.pe.read.index import PENDING, HistoryIndex
 
 
 def _source_and_target(entry: HistoryOperation) -> tuple[str, str] | None:
@@ -52,6 +52,7 @@ def _changed_since(
 
     *to_entry* and *from_entry* are the history entries of `migrate_to` and `migrate_from`.
     """
+    # Compare with the step that ran on *node* itself, if there is one.
     reference = (to_entry or from_entry) if node == source else (from_entry or to_entry)
     assert reference is not None
     return _index(work).changed_since(node, rsc.id, reference)
@@ -93,7 +94,7 @@ def process_migrate_to(
     )
 
     # `migrate_from` has finished without success.
-    if from_entry is not None and from_entry.status != -1:
+    if from_entry is not None and from_entry.status != PENDING:
         if active_on_target and target_node is not None:
             add_active(work, rsc, target_node, failed=True)
         else:
@@ -142,13 +143,14 @@ def process_failed_migrate_to(
     from_entry = index.find(target, rsc.id, "migrate_from", peer=("migrate_source", source))
     if from_entry is not None and from_entry.exit_code != 0:
         from_entry = None
-    if index.is_unknown(target, rsc.id) or _changed_since(
+
+    may_be_on_target = not index.is_unknown(target, rsc.id) and not _changed_since(
         work, rsc, target, source=source, to_entry=entry, from_entry=from_entry
-    ):
-        if not index.moved_since(source, rsc.id, entry):
-            rsc.dangling.insert(0, node)
-    else:
+    )
+    if may_be_on_target:
         _add_if_online(work, rsc, target, entry, failed=False)
+    elif not index.moved_since(source, rsc.id, entry):
+        rsc.dangling.insert(0, node)
 
 
 def process_failed_migrate_from(
@@ -164,9 +166,11 @@ def process_failed_migrate_from(
     to_entry = index.find(source, rsc.id, "migrate_to", peer=("migrate_target", target))
     if to_entry is not None and to_entry.exit_code != 0:
         to_entry = None
-    if not index.is_unknown(source, rsc.id) and not _changed_since(
+
+    may_be_on_source = not index.is_unknown(source, rsc.id) and not _changed_since(
         work, rsc, source, source=source, to_entry=to_entry, from_entry=entry
-    ):
+    )
+    if may_be_on_source:
         _add_if_online(work, rsc, source, entry, failed=True)
 
 

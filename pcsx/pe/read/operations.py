@@ -122,10 +122,10 @@ def _apply_delay(work: WorkingSet, options: dict[str, str], interval_ms: int) ->
         origin = moment_of(options["interval-origin"], work.wall.tzinfo, work.wall)
         if origin is None:
             return
+
+        # Wait until a whole number of intervals lies between the origin and the operation.
         interval_s = interval_ms // 1000
-        elapsed_s = work.now_s - int(origin.timestamp())
-        offset_s = abs(elapsed_s) % interval_s * (1 if elapsed_s >= 0 else -1)
-        delay_s = -offset_s if offset_s <= 0 else interval_s - offset_s
+        delay_s = (int(origin.timestamp()) - work.now_s) % interval_s
         options["start-delay"] = str(delay_s * 1000)
 
 
@@ -148,11 +148,15 @@ def _check_on_fail(rsc: Resource, task: str, interval_ms: int, options: dict[str
         inherited = _on_fail_of_promoted_monitors(rsc)
         if inherited is not None:
             options["on-fail"] = inherited
-    elif lower == "demote" and not (
-        task == "promote"
-        or (task == "monitor" and interval_ms > 0 and role_of(options.get("role")) == Role.PROMOTED)
-    ):
+    elif lower == "demote" and not _can_demote_on_failure(task, interval_ms, options):
         del options["on-fail"]
+
+
+def _can_demote_on_failure(task: str, interval_ms: int, options: dict[str, str]) -> bool:
+    """Return whether the operation is a promotion, or a recurring monitor of the promoted role."""
+    if task == "promote":
+        return True
+    return task == "monitor" and interval_ms > 0 and role_of(options.get("role")) == Role.PROMOTED
 
 
 def _on_fail_of_promoted_monitors(rsc: Resource) -> str | None:

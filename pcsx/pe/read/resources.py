@@ -157,7 +157,7 @@ def _unpack_primitive(work: WorkingSet, rsc: Primitive) -> bool:
             return False
     if rsc.is_fence_device:
         work.fencing_available = True
-        if truth_of(rsc.meta.get("provides") and str(rsc.meta["provides"] == "unfencing")):
+        if rsc.meta.get("provides") == "unfencing":
             work.unfencing_in_use = True
     return True
 
@@ -212,10 +212,10 @@ def _unpack_clone(work: WorkingSet, rsc: Clone) -> bool:
     meta.setdefault("resource-stickiness", "1")
     meta["globally-unique"] = "true" if rsc.globally_unique else "false"
 
-    for number in range(max(1, rsc.clone_max)):
-        if number and number >= rsc.clone_max:
-            break
-        if add_instance(work, rsc) is None:
+    # Even with `clone-max=0` there is one instance, which is marked as removed.
+    for _ in range(max(1, rsc.clone_max)):
+        instance = add_instance(work, rsc)
+        if instance is None:
             return False
     return True
 

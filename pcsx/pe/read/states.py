@@ -89,11 +89,13 @@ def _member_since_s(work: WorkingSet, text: str | None) -> int:
     """
     if text is None:
         return -1
-    truth = parse_bool(text) if not _NUMBER.fullmatch(text) else None
-    if truth is not None:
-        return work.now_s if truth else 0
-    number = int(text) if _NUMBER.fullmatch(text) else -1
-    return max(-1, number)
+    if _NUMBER.fullmatch(text):
+        return max(-1, int(text))
+
+    is_member = parse_bool(text)
+    if is_member is None:
+        return -1
+    return work.now_s if is_member else 0
 
 
 def _online_since_s(text: str | None) -> int:
@@ -101,7 +103,7 @@ def _online_since_s(text: str | None) -> int:
     if text is None or text == "offline":
         return 0
     if text == "online":
-        return 1
+        return 1  # the time is unknown, and only the sign is used
     return max(0, int(text)) if _NUMBER.fullmatch(text) else 0
 
 

@@ -75,10 +75,16 @@ def _find_stranded(work: WorkingSet, place: PlaceResources) -> list[Primitive]:
     leaving = [rsc for rsc in work.sized_guests if _can_stay(rsc) and _must_leave(rsc)]
     if not (stayed or leaving):
         return []
+
+    # A resource is None in a placement if it gets no node, and missing if it restarts.
     placement = _trial_placement(work, place)
     unplaced = [
-        rsc for rsc in dict.fromkeys((*stayed, *leaving)) if placement.get(rsc.id, "") is None
+        rsc
+        for rsc in dict.fromkeys((*stayed, *leaving))
+        if rsc.id in placement and placement[rsc.id] is None
     ]
+
+    # These would be moved, although their migration has just failed.
     stranded = [rsc for rsc in stayed if placement.get(rsc.id) not in (None, rsc.active[0].name)]
     if unplaced:
         # A resource that has no node for another reason, such as a lost ticket, has to stop.
@@ -178,6 +184,7 @@ def due_probes(work: WorkingSet, running: Collection[str]) -> list[tuple[Primiti
 
 
 def _is_probe_due(work: WorkingSet, rsc: Primitive, migration: FailedMigration) -> bool:
+    """Return whether to probe *rsc* now. For a repeated probe, also schedule a recheck."""
     are_reachable = (node.online and not (node.pending or node.is_lost) for node in migration.ends)
     if not migration.is_in_doubt or not all(are_reachable):
         return False

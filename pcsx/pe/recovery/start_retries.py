@@ -90,11 +90,13 @@ def _possible_retries(work: WorkingSet) -> Iterator[_Retry]:
                 name = attribute.removeprefix(START_FAILURES)
                 if _failed_operations(node, name):
                     records.setdefault(name, {})[node] = failures
+
     instances: dict[str, list[Primitive]] = {}
     if records:
         for top in work.resources:
             for rsc in top.primitives():
                 instances.setdefault(history_name(rsc), []).append(rsc)
+
     for name, by_node in records.items():
         if name not in instances or not all(_may_retry(work, rsc) for rsc in instances[name]):
             continue
@@ -103,10 +105,14 @@ def _possible_retries(work: WorkingSet) -> Iterator[_Retry]:
         if rsc.anonymous_clone is not None:
             yield _Retry(rsc, tuple(due_by_node), min(due_by_node.values()))
             continue
+
+        # With a virtual IP, pause after the latest failure on any node. Otherwise the address would
+        # move from node to node without a break.
         earliest_s = 0
-        if _virtual_ips_of(rsc):  # or it would move from node to node without a break
+        if _virtual_ips_of(rsc):
             latest = max(by_node.values(), key=lambda record: record.last_s)
             earliest_s = min(latest.retry_s, latest.last_s + MOVE_PAUSE_S)
+
         # One node at a time, or the next failure would take a running group to the next node.
         for node, due_s in sorted(due_by_node.items(), key=lambda item: item[1]):
             yield _Retry(rsc, (node,), max(due_s, earliest_s))
@@ -157,9 +163,12 @@ def _would_start_harmlessly(work: WorkingSet, retries: list[_Retry], place: Plac
     trial = read(document, work.wall, sanitized=work.sanitized, devices=work.fencing_available)
     trial.omitted_counts = work.omitted_counts
     place(trial)
+
     placed = {history_name(rsc) for rsc in _primitives(trial) if rsc.assigned is not None}
     is_useful = any(history_name(retry.rsc) in placed for retry in retries)
-    # Otherwise, its idle virtual IP would tie a service to the node on which it has failed last.
+
+    # Only the virtual IPs of its group may move. Otherwise, an idle virtual IP would tie a service
+    # to the node on which it has failed last.
     movable = {id for retry in retries for id in _virtual_ips_of(retry.rsc)} & placed
     return is_useful and all(name in movable for name, *_ in _staying(work) - _staying(trial))
 

@@ -104,7 +104,11 @@ class _Simulator:
             for action in self.transition.actions
         ]
         while waiting:
-            remaining = [entry for entry in waiting if not self.try_action(*entry)]
+            remaining = []
+            for action, inputs in waiting:
+                has_run = self.try_action(action, inputs)
+                if not has_run:
+                    remaining.append((action, inputs))
             if len(remaining) == len(waiting):
                 break
             waiting = remaining

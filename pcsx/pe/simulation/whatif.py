@@ -300,7 +300,8 @@ class _Editor:
         code = operation.exit_code
         task = operation.task
         interval_ms = operation.interval_ms
-        if code != 0 and not (code == 7 and interval_ms == 0):
+        is_inactive = code == 7 and interval_ms == 0  # "not running"
+        if code != 0 and not is_inactive:
             fatal = task == "stop" or (task == "start" and self.start_is_fatal)
             name = f"{operation.resource}#{task}_{interval_ms}"
             self.changed.lines += count_failure(state, name, fatal=fatal, wall=self.wall)
@@ -346,9 +347,11 @@ def _forget_failures(state: etree._Element, name: str) -> None:
     """Delete the fail counts and failed operations of the resource *name* from a node's *state*."""
     base = name.partition(":")[0].lower()
     for pair in list(state.iterfind("transient_attributes//nvpair")):
+        # The names are `fail-count-RESOURCE` and `last-failure-RESOURCE`, plus any `#OPERATION`.
         kind, _, rest = (pair.get("name") or "").partition("-")
         if kind in ("fail", "last") and rest.startswith(("count-", "failure-")):
-            resource = rest.partition("-")[2].rpartition("#")[0] or rest.partition("-")[2]
+            subject = rest.partition("-")[2]
+            resource = subject.rpartition("#")[0] or subject
             if resource.partition(":")[0].lower() == base:
                 _remove_element(pair)
     for history in list(state.iterfind("lrm/lrm_resources/lrm_resource")):
@@ -363,17 +366,18 @@ def _forget_failures(state: etree._Element, name: str) -> None:
 
 def _has_failed(entry: etree._Element) -> bool:
     code = entry.get("rc-code", "0")
-    expected = ([*entry.get("transition-key", "").split(":"), "", "", "0"])[2]
     is_probe = entry.get("operation") == "monitor" and entry.get("interval", "0") == "0"
-    if (entry.get("id") or "").endswith("_last_failure_0") and not (
-        is_probe and code in ("0", "7", "8")
-    ):
-        return True
     if is_probe:
-        return code not in ("0", "7", "8")
-    return entry.get("op-status", "0") in ("2", "4") or (
-        code != expected and code not in ("0", "8")
-    )
+        return code not in ("0", "7", "8")  # running, not running, promoted
+    if (entry.get("id") or "").endswith("_last_failure_0"):
+        return True
+    if entry.get("op-status", "0") in ("2", "4"):  # timeout, error
+        return True
+
+    # The third field of the transition key is the expected exit code.
+    key_fields = entry.get("transition-key", "").split(":")
+    expected = [*key_fields, "", ""][2]
+    return code not in (expected, "0", "8")
 
 
 def _remove_element(element: etree._Element) -> None:

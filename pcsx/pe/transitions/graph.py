@@ -99,7 +99,7 @@ def _all_can_run(entered: list[_Entered]) -> bool:
         for id in inputs:
             followers.setdefault(id, []).append(action.id)
     done = [id for id, count in missing_inputs.items() if not count]
-    for id in done:
+    for id in done:  # the list grows while it is read
         for follower in followers.get(id, ()):
             missing_inputs[follower] -= 1
             if not missing_inputs[follower]:
@@ -209,7 +209,7 @@ def _try_enter(action: Action) -> bool:
 def enters(action: Action) -> bool:
     """Return whether *action* will run: it is runnable, required, and its node can run it."""
     flags = action.flags
-    if not flags & RUNNABLE or flags & (OPTIONAL | FORCED_IN) == OPTIONAL:
+    if not flags & RUNNABLE or (flags & OPTIONAL and not flags & FORCED_IN):
         return False
     rsc = action.rsc
     if rsc is not None and not rsc.managed and action.task != "monitor" and not action.interval_ms:
@@ -260,11 +260,15 @@ def is_input(action: Action, link: OrderLink) -> bool:
     if not kind:
         return False
 
+    # Do not wait for an action that cannot run if the link only orders the two, or if it is
+    # counted or part of a migration.
     flags = first.flags
     if not flags & RUNNABLE and (
         not kind & ~_ORDERING_ONLY or kind & (MIN_RUNNABLE | MIGRATION_CHAIN)
     ):
         return False
+
+    # Nor for an action that a live migration replaces.
     if flags & MIGRATABLE and (
         kind & UNLESS_FIRST_MIGRATES or (kind == ORDERED and first.key.endswith("_stop_0"))
     ):
@@ -280,6 +284,7 @@ def is_input(action: Action, link: OrderLink) -> bool:
             link.kind = 0
         return link.kind != 0
 
+    # A clone does not wait for the stop of another resource that is failed and unmanaged.
     if (
         first.rsc is not None
         and first.rsc is not action.rsc
@@ -295,6 +300,7 @@ def is_input(action: Action, link: OrderLink) -> bool:
 
 
 def _frees_capacity(action: Action, link: OrderLink) -> bool:
+    """Return whether *link* frees capacity on the node that needs it. If not, drop the link."""
     first = link.first
     if action.rsc is not None and action.task == "migrate_to":
         if first.node is not action.rsc.assigned:

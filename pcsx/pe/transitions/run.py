@@ -169,11 +169,12 @@ class TransitionRun:
     @property
     def deadline_ms(self) -> int | None:
         """Return when (ms) the next running action times out."""
-        while (
-            self._deadlines and self.in_flight.get(self._deadlines[0][1]) != self._deadlines[0][0]
-        ):
-            heappop(self._deadlines)
-        return self._deadlines[0][0] if self._deadlines else None
+        while self._deadlines:
+            deadline_ms, id = self._deadlines[0]
+            if self.in_flight.get(id) == deadline_ms:
+                return deadline_ms
+            heappop(self._deadlines)  # that action has returned
+        return None
 
     @property
     def is_throttled(self) -> bool:
@@ -208,7 +209,8 @@ class TransitionRun:
                     self._fail(self._deadlines[0][1], "timed out")
 
         while self.aborted and self.postponed:
-            self._mark_returned(action := min(self.postponed))
+            action = min(self.postponed)
+            self._mark_returned(action)
             self._give_up([action])
         return self._dispatch(now)
 
@@ -237,7 +239,8 @@ class TransitionRun:
     def _complete(self, action: int) -> None:
         self._close(action)
         self.done.add(action)
-        self.done_count += self.actions[action].kind is not ActionKind.PSEUDO
+        if self.actions[action].kind is not ActionKind.PSEUDO:
+            self.done_count += 1
         for follower in self._followers[action]:
             self._missing_inputs[follower] -= 1
             if self._missing_inputs[follower] == 0:
@@ -277,9 +280,10 @@ class TransitionRun:
             self._migrations_ended = self._load.migrations_ended
             while self._queued_migrations:
                 heappush(self._ready, self._queued_migrations.pop())
+
         effects: list[RunEffect] = []
-        # A limit of 0 or less means none.
-        while self._ready and not 0 < self.transition.batch_limit <= self._load.actions:
+        batch_limit = self.transition.batch_limit  # 0 or less means none
+        while self._ready and (batch_limit <= 0 or self._load.actions < batch_limit):
             position = heappop(self._ready)
             action = self.actions[position[1]]
             if action.kind is ActionKind.PSEUDO:
@@ -288,6 +292,7 @@ class TransitionRun:
                 self._queued_migrations.append(position)
             else:
                 effects.append(self._start(action, now))
+
         if not self.in_flight and not self.is_throttled and not self.over:
             self.over = True
             effects.append(RunEnded(self.aborted))
@@ -316,6 +321,8 @@ def busy_with(action: GraphAction) -> list[Busy]:
     name = {"stonith": FENCING, "do_shutdown": SHUTTING_DOWN}.get(action.task, action.resource)
     if action.task not in MOVES:
         return [(name, action.node or "")] if name else []
+
+    # A migration concerns both nodes. The entries with "" keep them from being fenced.
     ends = (action.node, action.meta_value("migrate_source"), action.meta_value("migrate_target"))
     return [(id, node) for id in (name or "", "") for node in dict.fromkeys(ends) if node]
 

@@ -42,7 +42,8 @@ def build_wait_predicate(work: WorkingSet, busy: Collection[Busy]) -> Callable[[
     shared = {member_of(action, tops) for action in work.actions if _is_shared(action)}
     join_related(cells, work, tops, idle=shared | (unchanged - waiting))
 
-    # Without these, a resource would be stopped for a move although it cannot start yet.
+    # Pass the wait on along the links of shared actions. Otherwise a resource would be stopped for
+    # a move although it cannot start yet.
     links = [
         (cells.root(member_of(link.first, tops)), cells.root(member_of(action, tops)))
         for action in actions
@@ -128,8 +129,12 @@ def _former_relatives(work: WorkingSet, names: Collection[str]) -> set[str]:
 
     Otherwise a service that is renamed while its start is on the way would run twice.
     """
-    links = [order[:2] for removal in work.cib.removals for order in removal.orders]
-    links += [link[::-1] for link in links]
+    links = [
+        (order.dependent, order.dependency)
+        for removal in work.cib.removals
+        for order in removal.orders
+    ]
+    links += [(dependency, dependent) for dependent, dependency in links]
     replacements: set[str] = set()
     for removal in work.cib.removals:
         links += [(old, new) for old in removal.removed for new in removal.added]
