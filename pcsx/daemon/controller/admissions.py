@@ -82,9 +82,10 @@ class Admissions:
 
             has_left = node.why is ReachReason.LEFT or self._is_emptied(id, at_rest=at_rest)
             if not node.present and (has_left or is_lost or self._has_ended_with_machine(id)):
-                if cluster_state.is_clean_down(id) or covers(
+                is_recorded = cluster_state.is_clean_down(id) or covers(
                     cluster_state.ledger.tickets, id, node.boot
-                ):
+                )
+                if is_recorded:
                     self._ending.pop(id, None)
                 elif self._ending.get(id) != boot:
                     self._ending[id] = boot
@@ -130,7 +131,9 @@ class Admissions:
             return False
         if any(host.history.may_run(name) for host in nodes.values()):
             return False
-        # Otherwise the connection may start again before the end is committed.
+
+        # End the boot only if the controller is idle, the end is already proposed, or all members
+        # are shutting down. Otherwise the connection may start again before the end is committed.
         return (
             at_rest
             or self._ending.get(id) == node.boot.counter
@@ -160,7 +163,9 @@ class Admissions:
             and node_state.present
             and node_state.boot != record.boot
         )
-        if not is_over and not (at_rest and (id in cluster_state.members or is_remote_back)):
+        is_back = id in cluster_state.members or is_remote_back
+        is_obsolete = is_over or (at_rest and is_back)
+        if not is_obsolete:
             self._clearing_records.discard(id)
             return []
         if id in self._clearing_records:

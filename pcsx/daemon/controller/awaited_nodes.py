@@ -11,6 +11,7 @@ from typing import Final
 
 from pcsx.daemon.controller.unfenced_takeover import UnfencedTakeover
 from pcsx.daemon.state.cluster_state import ClusterState
+from pcsx.daemon.state.node_states import NodeStatusTable
 from pcsx.ring.config import RingNode
 from pcsx.ring.transport.frames import Reach, ReachReason
 from pcsx.values import Now
@@ -40,18 +41,32 @@ class AwaitedNodes:
 
         *is_first*: this node has just become the DC, and has not scheduled yet.
         """
+        self._track_fenced_nodes(now)
+
         waits = [
             wait
             for node in self._cluster_state.config.nodes
             for wait in (
                 self._wait_for_silent(node, is_first=is_first),
-                self._wait_for_absent(node, now),
+                self._wait_for_absent(node),
                 self._wait_for_first_contact(node),
             )
             if wait is not None
         ]
         until_ms = max((until_ms for until_ms, _ in waits), default=0)
-        return (until_ms, waits[0][1]) if until_ms > now.ms else (0, "")
+        if until_ms <= now.ms:
+            return 0, ""
+
+        _, first_reason = waits[0]
+        return until_ms, first_reason
+
+    def _track_fenced_nodes(self, now: Now) -> None:
+        """Record since when each fenced node has stayed in the view, and forget the others."""
+        for node in self._cluster_state.config.nodes:
+            if self._cluster_state.is_ghost(node.id):
+                self._fenced_since_ms.setdefault(node.id, now.ms)
+            else:
+                self._fenced_since_ms.pop(node.id, None)
 
     def _wait_for_silent(self, node: RingNode, *, is_first: bool) -> tuple[int, str] | None:
         """Return the wait for a member that is about to drop out of the view.
@@ -73,54 +88,83 @@ class AwaitedNodes:
         Duplicable resources need no quorum, so every reboot would otherwise start a second copy.
         """
         state = self._cluster_state
-        began_ms = self._takeover_waits.began_ms
-        assert began_ms is not None
         if node.id in state.members or node.id in state.lost_ms:
             return None
         declarations = state.declarations
         if not declarations.duplicable or (state.quorum.quorate and not state.is_unseen(node.id)):
             return None
         wait_ms = REJOIN_MS if state.reaches(node.id) is Reach.UP else state.config.timers.down_ms
-        return began_ms + wait_ms, f"waiting for {node.name}, which has not come online yet"
+        return self._dc_since_ms + wait_ms, f"waiting for {node.name}, which has not come online yet"
 
-    def _wait_for_absent(self, node: RingNode, now: Now) -> tuple[int, str] | None:
-        """Return the wait for a node that is unseen, was just fenced, or may rejoin at once."""
-        cluster_state = self._cluster_state
+    def _wait_for_absent(self, node: RingNode) -> tuple[int, str] | None:
+        """Return the wait for a node that is not a working member, by what is known about it."""
+        state = self._cluster_state
+        if state.is_unseen(node.id) and state.quorum.quorate:
+            return self._wait_for_unseen(node)
+        if node.id in self._fenced_since_ms:
+            return self._wait_for_fenced(node)
+
+        status = state.node_table.nodes.get(node.id)
+        if status is None or status.present:
+            return None
+
+        is_known_only_from_log = status.recalled
+        if status.left_running and is_known_only_from_log:
+            return self._wait_for_startup(node)
+        return self._wait_for_restart(node, status)
+
+    def _wait_for_unseen(self, node: RingNode) -> tuple[int, str] | None:
+        """Return the wait for a node that has sent no status, and is not known to be down."""
+        state = self._cluster_state
+        if not state.fencing and state.declarations.covers_all_services:
+            return None
+
+        until_ms, reason = self._wait_for_startup(node)
+        takeover_wait = self._takeover_waits.wait_and_end(node.id)
+        if takeover_wait is None:
+            return until_ms, reason
+
+        # Without fencing, also wait until a takeover is safe, which may be never.
+        _, takeover_ms = takeover_wait
+        if takeover_ms is None:
+            return self._dc_since_ms + FOREVER_MS, reason
+        return max(until_ms, takeover_ms), reason
+
+    def _wait_for_startup(self, node: RingNode) -> tuple[int, str]:
+        """Return the wait of `dc-deadtime` that a new DC grants a node to come online."""
+        until_ms = self._dc_since_ms + self._cluster_state.options.dc_deadtime_ms
+        return until_ms, f"waiting for {node.name}, which has not come online yet"
+
+    def _wait_for_fenced(self, node: RingNode) -> tuple[int, str]:
+        """Return the wait for a node that was fenced, but is still in the view."""
+        down_ms = self._cluster_state.config.timers.down_ms
+        until_ms = self._fenced_since_ms[node.id] + 2 * down_ms
+        return until_ms, f"waiting for the fenced node {node.name} to stop sending heartbeats"
+
+    def _wait_for_restart(self, node: RingNode, status: NodeStatusTable) -> tuple[int, str] | None:
+        """Return the wait for a daemon that has crashed, or has exited and left resources running.
+
+        Either may be back at once.
+        """
+        state = self._cluster_state
+        peer = state.reach.get(node.id)
+        if peer is None:
+            return None
+
+        down_ms = state.config.timers.down_ms
+        has_crashed = status.why is ReachReason.DIED and not state.is_clean_down(node.id)
+        if has_crashed:
+            until_ms = peer.since_ms + down_ms
+            return until_ms, f"waiting for {node.name} to rejoin after its daemon crashed"
+
+        if status.left_running:
+            until_ms = peer.since_ms + (REJOIN_MS if peer.reach is Reach.UP else down_ms)
+            return until_ms, f"waiting for {node.name} to rejoin after its daemon was stopped"
+        return None
+
+    @property
+    def _dc_since_ms(self) -> int:
+        """When this node became the DC."""
         began_ms = self._takeover_waits.began_ms
         assert began_ms is not None
-        node_state = cluster_state.node_table.nodes.get(node.id)
-        down_ms = cluster_state.config.timers.down_ms
-        if not cluster_state.is_ghost(node.id):
-            self._fenced_since_ms.pop(node.id, None)
-
-        if cluster_state.is_unseen(node.id) and cluster_state.quorum.quorate:
-            if not cluster_state.fencing and cluster_state.declarations.covers_all_services:
-                return None
-            takeover_wait = self._takeover_waits.wait_and_end(node.id)
-            until_ms = began_ms + cluster_state.options.dc_deadtime_ms
-            if takeover_wait is not None:  # without fencing, also wait until a takeover is safe
-                _, end_ms = takeover_wait
-                until_ms = began_ms + FOREVER_MS if end_ms is None else max(until_ms, end_ms)
-            return until_ms, f"waiting for {node.name}, which has not come online yet"
-
-        # The node was fenced, but is still in the view.
-        if cluster_state.is_ghost(node.id):
-            since_ms = self._fenced_since_ms.setdefault(node.id, now.ms)
-            why = f"waiting for the fenced node {node.name} to stop sending heartbeats"
-            return since_ms + 2 * down_ms, why
-
-        if node_state is None or node_state.present:
-            return None
-        # Only the log knows this node, which was stopped with its resources running.
-        if node_state.left_running and node_state.recalled:
-            until_ms = began_ms + cluster_state.options.dc_deadtime_ms
-            return until_ms, f"waiting for {node.name}, which has not come online yet"
-
-        reach = cluster_state.reach.get(node.id)
-        died = node_state.why is ReachReason.DIED and not cluster_state.is_clean_down(node.id)
-        if reach is None or not (died or node_state.left_running):
-            return None
-        is_back = reach.reach is Reach.UP and not died
-        until_ms = reach.since_ms + (REJOIN_MS if is_back else down_ms)
-        ended = "crashed" if died else "was stopped"
-        return until_ms, f"waiting for {node.name} to rejoin after its daemon {ended}"
+        return began_ms

@@ -143,7 +143,8 @@ class ClaimEvidence:
             self.record.release(claim)
             self.is_changed = True
 
-        # Once a machine starts again, nothing shows any more that its services have ended.
+        # Review the claims inside a released machine now. Once it starts again, nothing shows any
+        # more that its services have ended.
         for machine in dict.fromkeys(claim.role[0] for claim in claims):
             for inner in self._claims_inside(machine):
                 self.review(inner.role)
@@ -186,6 +187,7 @@ class ClaimEvidence:
         self.record.add(replace(claim, term=state.order_term, transition=newest + 1))
 
     def _has_ended(self, claim: Claim, guests: tuple[int, ...] = ()) -> bool:
+        """Return whether evidence has ended *claim*. For *guests*, see `_is_down`."""
         holder = self.holder(claim.node, guests)
         last = self._last_record(claim.resource, claim.node)
         if self.exclusive.is_configured(claim.resource):
@@ -195,10 +197,11 @@ class ClaimEvidence:
             # It was deleted and then cleaned up, which releases a service on purpose. A machine
             # keeps its claim, or the services that are still running in it would lose theirs.
             return not self._claims_inside(claim.resource)
+
         if self._has_rejoined(claim):
             return True
         if self._is_starting(claim):
-            last = None
+            last = None  # the history does not show the start yet, so it proves nothing
         has_moved = any(
             (other.term, other.transition) > (claim.term, claim.transition)
             for other in self.record.conflicts([claim])
@@ -268,6 +271,11 @@ class ClaimEvidence:
         return is_tracked and self._is_down(id, ())
 
     def _is_down(self, id: int, guests: tuple[int, ...]) -> bool:
+        """Return whether the node *id* is known to be down.
+
+        A guest is down if its machine runs nowhere, which depends on whether the hosts are down.
+        *guests* are the nodes that this recursion is already examining.
+        """
         state = self._cluster_state
         boots = state.ledger.boots
 

@@ -72,7 +72,7 @@ class Controller:
     """Plans, carries out transitions, and has nodes fenced, while this node is the DC.
 
     *executors* returns the nodes that can do a fencing action to a target, the best first.
-    *last_contact_ms* returns the latest time from which a node can count its quorum, if known.
+    *last_contact_ms* returns when a node last had contact with a leader, if that is known.
     """
 
     def __init__(
@@ -148,8 +148,11 @@ class Controller:
     def waits(self) -> list[DcWait]:
         """Return everything that the controller is waiting for."""
         waits = [*map(fencing_wait, self.runs.fencing.wait_texts)]
-        texts = self._delay_reason if self._plans.is_needed else "", self._repeats.text
-        waits += [plain_wait(text) for text in texts if text]
+        if self._plans.is_needed and self._delay_reason:
+            waits.append(plain_wait(self._delay_reason))
+        if self._repeats.text:
+            waits.append(plain_wait(self._repeats.text))
+
         operations = (*self.runs.operations, *self._inherited.operations.values())
         return waits + slow_waits(operations, self._last_step_ms)
 
@@ -398,7 +401,9 @@ class Controller:
         until_ms = max(until_ms, self._plans.earliest_ms(now), self._repeats.until_ms)
         if until_ms > now.ms:
             return until_ms
-        # The remaining histories are encoded in the next event loop iterations, without delay.
+
+        # Encode the histories a few at a time. While some remain, plan in the next iteration of
+        # the event loop.
         return now.ms if self.cluster_state.encode_some_histories() else 0
 
     def _on_planned(self, event: Planned, now: Now) -> list[ControllerEffect]:

@@ -168,7 +168,8 @@ class FencingActions:
         for target in self._targets_in_backoff():
             if not (waiting := self._waiting.get(target)):
                 continue
-            if waiting[0][0].aborted:
+            first_run, _ = waiting[0]
+            if first_run.aborted:
                 for run, action in self._waiting.pop(target):
                     yield RunStep(run, Postpone(action.id))
             elif not self.backoff.is_delayed(target, now):
@@ -194,7 +195,8 @@ class FencingActions:
         if case.verdict == "done":
             self.backoff.reset(case.target)
             if is_on and ended:
-                yield _unfencing_attributes(case.target, ended[0][1], now)
+                _, first_action = ended[0]
+                yield _unfencing_attributes(case.target, first_action, now)
         elif case.verdict == "failed":
             attempts_max = state.options.fencing_attempts_max
             is_member = case.target in state.members
@@ -269,7 +271,7 @@ class FencingCases:
     """The open fencing cases, and which member carries out each.
 
     *executors* returns the nodes that can do a fencing action to a target, the best first.
-    *last_contact_ms* returns the latest time from which a node can count its quorum, if known.
+    *last_contact_ms* returns when a node last had contact with a leader, if that is known.
     """
 
     def __init__(
@@ -297,9 +299,15 @@ class FencingCases:
     def remember_success(self, node: int, result: FenceResult) -> None:
         """Store a success, so that the target is not fenced again if this node becomes the DC."""
         fencings = self._cluster_state.ledger.fencings
-        successes = self._early_successes | ({result.case: (node, result)} if result.ok else {})
+        successes = dict(self._early_successes)
+        if result.ok:
+            successes[result.case] = (node, result)
+
+        # Keep only those whose case is still open.
         self._early_successes = {
-            n: successes[n] for n in successes if n in fencings and not fencings[n].verdict
+            number: success
+            for number, success in successes.items()
+            if number in fencings and not fencings[number].verdict
         }
 
     def advance(self, now: Now) -> list[CaseEffect]:
@@ -490,8 +498,8 @@ class FencingCases:
         candidates = self._executors(case.target, case.action)
         untried = [id for id in candidates if id not in progress.tried]
 
-        # The target keeps running for part of this wait. A shorter one would start its resources
-        # elsewhere before the watchdog has fired.
+        # With no executor left, wait for the target's watchdog. The target keeps running for part
+        # of this wait, so a shorter one would start its resources elsewhere too early.
         if not untried and (deadline_ms := self._reset_deadline_ms(case, now.ms)) is not None:
             progress.executor = 0
             progress.wait_began_ms = now.ms
@@ -506,20 +514,21 @@ class FencingCases:
             progress.timeout_at_ms = now.ms + case.limit_ms
             return [self._close_case(case, "failed", reason, now)]
 
-        if self._risks_mutual_fencing(case, untried[0]):
+        executor = untried[0]
+        if self._risks_mutual_fencing(case, executor):
             progress.executor = 0
             progress.timeout_at_ms = now.ms + RECHECK_MS
             return []
 
-        progress.executor = untried[0]
-        progress.boot = self._boot_of(untried[0])
+        progress.executor = executor
+        progress.boot = self._boot_of(executor)
         progress.view = self._view_id
-        progress.tried.add(untried[0])
+        progress.tried.add(executor)
         progress.timeout_at_ms = now.ms + case.limit_ms
 
-        order = self._order(case, untried[0])
+        order = self._order(case, executor)
         target = self._cluster_state.name_of(case.target)
-        executor_name = self._cluster_state.name_of(untried[0])
+        executor_name = self._cluster_state.name_of(executor)
         note = (
             f"fencing request {case.case}: asking {executor_name} to fence {target} ({case.action})"
         )

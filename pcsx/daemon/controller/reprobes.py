@@ -68,11 +68,15 @@ class Reprobes:
         self._seen = seen
         self._unverified |= changed
         self._due -= changed
+
+        # Adopt the scopes of each node whose attribute has not been read yet.
         nodes = self._present_nodes()
         for id, node in nodes.items():
             if id not in self._stored:
                 self._stored[id] = stored = node.attributes.get(scopes.UNVERIFIED, "")
                 self._unverified.update(stored.split())
+
+        # Send the combined scopes to the nodes that have a different value.
         value = " ".join(sorted(self._unverified))
         outdated = [id for id in nodes if self._stored[id] != value]
         self._stored |= dict.fromkeys(outdated, value)

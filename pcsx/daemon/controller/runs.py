@@ -121,7 +121,8 @@ class Runs:
 
     def is_running(self, id: OrderId) -> bool:
         """Return whether a run is waiting for the result of an order."""
-        return self.is_open(id) and id[2] in self._runs[id[1]].in_flight
+        _, number, action = id
+        return self.is_open(id) and action in self._runs[number].in_flight
 
     def may_disconnect(self) -> bool:
         """Return whether a run, or the next plan, may still stop a remote node's connection."""
@@ -237,8 +238,8 @@ class Runs:
 
     def on_answer(self, id: OrderId, failure: str, now: Now) -> list[ControllerEffect]:
         """Confirm the running action *id*, or fail it if its node has declined it."""
-        run = self._runs[id[1]]
-        action = id[2]
+        _, number, action = id
+        run = self._runs[number]
         if failure == "STALE" and not self._cluster_state.quorum.quorate:
             return self._advance(run, Postpone(action), now)  # a new plan would be declined too
         if failure == "STALE":
@@ -292,6 +293,8 @@ class Runs:
         self._forget_ended_actions(run)
         if run.over:
             effects += self._finish(run)
+
+        # Plan again once this run frees a resource that the last plan had to leave alone.
         if run.awaited and (run.over or len(run.busy) < run.awaited):
             run.awaited = len(run.busy)
             self._plans.follow_up(paced=bool(self._runs))

@@ -85,7 +85,8 @@ class UnfencedTakeover:
         state = self._cluster_state
         if state.fencing or not state.quorum.quorate:
             return None
-        if not state.is_held(id) and (not state.is_unseen(id) or id in state.members):
+        is_unseen_outsider = state.is_unseen(id) and id not in state.members
+        if not (state.is_held(id) or is_unseen_outsider):
             return None
         return self._wait_for(id, state.node_table.nodes.get(id), state.config.timers.beat_ms)
 

@@ -292,7 +292,10 @@ class Executor:
     def _next_timer_ms(self) -> int | None:
         while self._timers and not self._is_timer_valid(self._timers[0]):
             heapq.heappop(self._timers)
-        return self._timers[0][0] if self._timers else None
+        if not self._timers:
+            return None
+        due_ms, _, _, _ = self._timers[0]
+        return due_ms
 
     @property
     def idle(self) -> bool:
@@ -506,13 +509,17 @@ class Executor:
         return effects
 
     def hurry_monitors(self, ids: Collection[str], now: Now, *, only_asks: bool) -> bool:
-        """Make the most frequent monitor of each of *ids* due; return whether any is unfinished."""
+        """Make the most frequent monitor of each of *ids* due; return whether any is unfinished.
+
+        With *only_asks*, nothing is made due.
+        """
         is_busy = False
         for name, resource in self._resources.items():
             keys = [key for key in resource.recurring if key[0] == "monitor"]
             if keys and name.partition(":")[0] in ids:
                 monitor = resource.recurring[min(keys)]
-                # Before its first result, a monitor waits for its start-delay, and would fail.
+                # Do not hurry a monitor before its first result: it is waiting for its
+                # start-delay, and would fail.
                 if not only_asks and monitor.due_ms is not None and monitor.reported is not None:
                     monitor.due_ms = now.ms
                     self._set_timer(now.ms, name, min(keys))
@@ -560,12 +567,11 @@ class Executor:
 
     def _update_ready_queues(self, name: str, resource: _Resource) -> None:
         """Put the resource into the queue for its next operation, if that can begin."""
-        ready = resource.queue if resource.running is None else None
         target_queue = None
-        if ready:
-            target_queue = (
-                self._ready_one_off if ready[0].recurring is None else self._ready_recurring
-            )
+        if resource.running is None and resource.queue:
+            is_one_off = resource.queue[0].recurring is None
+            target_queue = self._ready_one_off if is_one_off else self._ready_recurring
+
         for queue in (self._ready_one_off, self._ready_recurring):
             if queue is not target_queue:
                 queue.pop(name, None)
@@ -589,23 +595,33 @@ class Executor:
         return effects
 
     def _next_to_start(self, now: Now) -> str | None:
-        """Return the resource whose waiting operation can begin now (see `throttle.py`)."""
+        """Return the resource whose waiting operation can begin now (see `throttle.py`).
+
+        If a slot will become free without any event, also set `_next_slot_ms`.
+        """
         self._next_slot_ms = None
         if not (self._ready_one_off or self._ready_recurring):
             return None
         ready = chain(self._ready_one_off, self._ready_recurring)
+
         # Stops that have a time limit must not wait because the machine is loaded.
         limit = self.parallel if self._stopping is None else max(self.parallel, PARALLEL)
         if len(self._by_child) < limit:
             return next(ready)
+
+        # All regular slots are taken. More operations may run, but never beyond the hard limit.
         batch_max = max(limit, PARALLEL)
         if len(self._by_child) >= (self.hard_limit or BATCHES_MAX * batch_max):
             return None
+
+        # An operation that has become slow gives up its slot. If none is free yet, wait for that.
         running = [op for name in self._by_child.values() if (op := self._resources[name].running)]
         slow_at_ms = [at_ms for op in running if (at_ms := op.began_ms + SLOW_AFTER_MS) > now.ms]
         if len(slow_at_ms) >= limit:
             self._next_slot_ms = min(slow_at_ms)
             return None
+
+        # Take the first waiting operation whose transition has not used up its share.
         batches = Counter(operation.batch for operation in running)
         waiting = ((name, self._resources[name].queue[0].batch) for name in ready)
         return next((name for name, batch in waiting if batches[batch] < batch_max), None)
@@ -687,8 +703,8 @@ class Executor:
         elif order.params != started.params:
             steps.append(old)
 
-        # An earlier start or stop was interrupted, so finish with a stop. One that has failed
-        # would fail again, and hide that the probe has found nothing.
+        # If an earlier start or stop was interrupted, finish with a stop. But do not repeat a stop
+        # that has failed: it would fail again, and hide that the probe has found nothing.
         if started.in_progress and order.resource not in self._failed_stops:
             steps.append(replace(old, task="stop"))
         return steps
@@ -812,9 +828,14 @@ class Executor:
             # This was the stop at the end of a probe, or the probe after a failed stop. Either has
             # the last word on whether the resource is stopped.
             task = operation.order.task
-            stopped = outcome.rc == _STOPPED_CODES[order.task]
-            order = operation.step = operation.order if stopped else replace(order, task=task)
-            outcome = replace(outcome, rc=_STOPPED_CODES[task] if stopped else GENERIC)
+            is_stopped = outcome.rc == _STOPPED_CODES[order.task]
+            if is_stopped:
+                order = operation.order
+                outcome = replace(outcome, rc=_STOPPED_CODES[task])
+            else:
+                order = replace(order, task=task)
+                outcome = replace(outcome, rc=GENERIC)
+            operation.step = order
 
         outcome = self._adjust_for_missing_agent(order, outcome)
         if order.task == "monitor" and not order.interval_ms and outcome.rc == NOT_RUNNING:
@@ -900,11 +921,9 @@ class Executor:
             operation.tries += 1
 
         prepared = self._build_invocation(operation)
-        return (
-            replace(prepared, timeout_ms=max(1000, left_ms))
-            if isinstance(prepared, Invocation)
-            else None
-        )
+        if not isinstance(prepared, Invocation):
+            return None
+        return replace(prepared, timeout_ms=max(1000, left_ms))
 
     def _finish(
         self, resource: _Resource, operation: _Operation, outcome: Outcome, took_ms: int, now: Now
@@ -959,8 +978,9 @@ class Executor:
             return []
 
         is_fencing = self._waits_for_fencing(operation, recurring, outcome, now)
-        # The agent for virtual machines limits each of its own calls. Its timeout therefore shows
-        # that the host stalled, for example by swapping, and a healthy guest would be restarted.
+        # Ignore the first timeout of an agent that limits each of its own calls, as that for
+        # virtual machines does. It shows that the host stalled, for example by swapping, and a
+        # healthy guest would be restarted.
         is_ignored = is_fencing or (
             outcome.status == OperationStatus.TIMEOUT
             and order.agent in SELF_LIMITING_AGENTS
@@ -996,7 +1016,10 @@ class Executor:
             return False
         if all(order.agent[2] not in LOCK_MANAGERS for order in self._active.values()):
             return False
-        return self._fenced_since(now.wall_s - (now.ms - operation.began_ms) // 1000 - 1)
+
+        # The extra second allows for rounding.
+        monitor_began_s = now.wall_s - (now.ms - operation.began_ms) // 1000 - 1
+        return self._fenced_since(monitor_began_s)
 
     def _delete_resource(self, resource: _Resource, order: ActionOrder) -> list[ExecutorEffect]:
         self._mark_idle(order.resource, resource)
@@ -1029,13 +1052,13 @@ class Executor:
         name = order.resource
         has_succeeded = outcome.rc == OK
 
-        # A stop that was killed may have left the service on its way down, unseen by a monitor.
+        # A stop counts as failed only if its agent has ended normally, or failures are ignored. One
+        # that was killed may have left the service on its way down, unseen by a monitor.
         has_ended = outcome.status == OperationStatus.DONE
+        is_found_stopped = outcome.rc == NOT_RUNNING and not order.interval_ms
         if order.task == "stop" and not has_succeeded and (has_ended or _is_ignored(order)):
             self._failed_stops.add(name)
-        elif order.task not in READ_ONLY_TASKS or (
-            outcome.rc == NOT_RUNNING and not order.interval_ms
-        ):
+        elif order.task not in READ_ONLY_TASKS or is_found_stopped:
             self._failed_stops.discard(name)
 
     def _update_start_record(self, order: ActionOrder, outcome: Outcome) -> None:
@@ -1079,6 +1102,7 @@ class Executor:
                     self._devices.pop(name, None)
 
     def _remember_answer(self, order: ActionOrder, effect: ExecutorEffect) -> ExecutorEffect:
+        """Store *effect* for the case that *order* is received again, and return it."""
         if order.id in self._answers:
             self._answers[order.id] = [effect]
         return effect
@@ -1128,6 +1152,7 @@ class Executor:
         return effects
 
     def _abandon(self, why: str) -> list[ExecutorEffect]:
+        """Refuse all waiting orders, and kill what is running unless it ends a resource."""
         effects: list[ExecutorEffect] = []
         for name, resource in self._resources.items():
             waiting = [op.order for op in resource.queue if op.recurring is None]
@@ -1140,6 +1165,8 @@ class Executor:
             if running and running.recurring is None and running.order.task not in spared_tasks:
                 running.killed = True
                 effects.append(Kill(running.child))
+
+        # Operations with a start-delay are not queued yet.
         for _, _, _, timed_item in self._timers:
             if isinstance(timed_item, _Operation) and not timed_item.cancelled:
                 timed_item.cancelled = True

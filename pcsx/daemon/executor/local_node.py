@@ -208,7 +208,8 @@ class LocalNode:
         if not record.interval_ms or failed(record):  # the scheduler knows the state from now on
             effects += self._report_extra_copy(record.resource, "")
 
-        if record.status != PENDING and not (record.interval_ms and _has_succeeded(record)):
+        is_healthy_monitor = bool(record.interval_ms) and _has_succeeded(record)
+        if record.status != PENDING and not is_healthy_monitor:
             code = "" if failed(record) else f"{record.task}:{record.resource}"
             effects.append(Note("executor", _journal_line(record), code=code))
         return effects
@@ -284,6 +285,7 @@ class LocalNode:
             if not _is_instance_of(id, resource):
                 continue
 
+            # The failure is a copy of the newest one-off record, or else of the newest monitor's.
             newest = max(
                 (record for record in self.history.records() if record.resource == id),
                 key=lambda record: (not record.interval_ms, record.call),
@@ -452,9 +454,12 @@ class LocalNode:
             failing = {id for id in self.history.resources if self.history.has_failed(id)}
             counted = {_resource_of(name) for name, _ in self._failure_deletions("")}
             ids = [id for id in ids if id in failing or id in counted]
+
         effects: list[LocalEffect] = []
         for id in ids:
             effects += self._clean_history(id, keeps_deleted=keeps_deleted)
+
+        # Fail counts can remain for resources that have no history.
         leftover = tuple(
             pair
             for pair in self._failure_deletions("")
@@ -490,12 +495,10 @@ class LocalNode:
         effects: list[LocalEffect] = []
         for id in ids:
             all_failures = self._failure_deletions(id)
-            # The names end with `#OPERATION_INTERVAL`.
             selected = tuple(
                 (name, value)
                 for name, value in all_failures
-                if (name_parts := name.rpartition("#")[2].rpartition("_"))[0] == operation
-                and interval_ms in (-1, int(name_parts[2]))
+                if _is_about_operation(name, operation, interval_ms)
             )
             if selected and selected == all_failures:
                 effects += self._clean_history(id, keeps_deleted=keeps_deleted)
@@ -560,6 +563,13 @@ def _journal_line(record: OpRecord) -> str:
 def _resource_of(attribute: str) -> str:
     """Return `web` for `fail-count-web#start_0` or `last-failure-web#start_0`."""
     return attribute.split("-", 2)[2].rpartition("#")[0]
+
+
+def _is_about_operation(attribute: str, operation: str, interval_ms: int) -> bool:
+    """Return whether a failure *attribute* is for *operation* with *interval_ms* (-1: any)."""
+    _, _, suffix = attribute.rpartition("#")  # OPERATION_INTERVAL
+    name, _, interval = suffix.rpartition("_")
+    return name == operation and interval_ms in (-1, int(interval))
 
 
 def _is_instance_of(id: str, resource: str) -> bool:

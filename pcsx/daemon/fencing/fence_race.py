@@ -117,6 +117,8 @@ class Schedule:
             yield replace(_turn(first, lost_ms, first.turn_ms), end_ms=end_ms, has_pause=has_pause)
         else:
             yield _turn(second, lost_ms + self.yield_ms, second.turn_ms)
+
+        # After the first round, the nodes alternate, with a pause of `cut_ms` after each turn.
         start_ms = lost_ms + self.yield_ms + second.turn_ms + second.cut_ms
         for length in cycle(RETRY_LENGTHS):
             for timing, is_mine in ((first, self.is_first), (second, not self.is_first)):
@@ -132,8 +134,10 @@ class Schedule:
     def _length_ms(self, timing: DeviceTiming, length: str) -> int:
         if length == "single":
             return timing.turn_ms
-        full_ms = timing.check_ms + self.timeout_ms + MARGIN_MS
-        return max(2 * timing.turn_ms, full_ms if length == "full" else 0)
+        double_ms = 2 * timing.turn_ms
+        if length == "full":
+            return max(double_ms, timing.check_ms + self.timeout_ms + MARGIN_MS)
+        return double_ms
 
 
 def _turn(timing: DeviceTiming, start_ms: int, length_ms: int) -> FenceTurn:
@@ -155,9 +159,12 @@ class Turns:
         """Return the turns of a node that would go first, but lets its partner do so."""
         if self.schedule is None:
             return Turns(partner_turn_ms)
-        turns = self.schedule.turns(0)
+
+        # Timed from a loss at 0, the start of the second turn is its delay.
+        turns = self.schedule.turns(lost_ms=0)
         next(turns)
-        return Turns(next(turns).start_ms, self.schedule)
+        second_turn = next(turns)
+        return Turns(second_turn.start_ms, self.schedule)
 
 
 def timing_of(

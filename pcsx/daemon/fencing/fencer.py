@@ -438,11 +438,10 @@ class Fencer:
         self._cases[fence.case] = case = _Case(fence, now.ms, self.known.levels(fence.target, now))
         case.is_unmatched = self.known.devices.is_unmatched(fence.target)
         case.guard = TurnGuard(fence.turn) if fence.turn is not None else None
-        if (
-            fence.delay_ms > 0
-            and fence.action != "on"
-            and not self._find_level_without_power(case, now)
-        ):
+
+        # A target that is already off needs no delay.
+        is_delayed = fence.delay_ms > 0 and fence.action != "on"
+        if is_delayed and not self._find_level_without_power(case, now):
             case.wake_ms = now.ms + fence.delay_ms
         if not case.levels:
             case.failures.append("no fence device can reach it")
@@ -457,10 +456,11 @@ class Fencer:
         can start elsewhere as soon as it is off. Several devices are several power supplies: all
         are switched off before the first is switched on.
         """
-        if action == "on" or (
-            action == "reboot" and len(level) == 1 and self.known.reboots_in_one_call(level[0])
-        ):
+        if action == "on":
             return [_Step(id, action) for id in level]
+        if action == "reboot" and len(level) == 1 and self.known.reboots_in_one_call(level[0]):
+            return [_Step(id, action) for id in level]
+
         offs = [_Step(id, "off") for id in level]
         offs += [_Step(id, "status") for id in level if self.known.reports_state(id)]
         if action == "off":
@@ -523,6 +523,8 @@ class Fencer:
                 if self._awaits_patterns(case, now):
                     case.wake_ms = now.ms + RECHECK_MS
                     break
+                case.levels = self.known.levels(case.fence.target, now)
+                case.is_unmatched = False
             elif case.levels:
                 if self._awaits_power(case, now) or self._awaits_metadata(case):
                     case.wake_ms = now.ms + RECHECK_MS
@@ -678,8 +680,8 @@ class Fencer:
         guard.check_until_ms = None
         guard.answered[device] = exit is not None and parse_power_state(exit) is not Power.SILENT
         if exit is None and not guard.turn.has_pause:
-            # An agent would wait for the device too. Its request could arrive at the end of the
-            # turn, and take effect after the other node has sent its own.
+            # Give up the level, because an agent would wait for the device too. Its request could
+            # arrive at the end of the turn, and take effect after the other node has sent its own.
             self._failed_turns[case.fence.boot, case.level] += 1
             return self._fail_level(case, f"{device}: {NO_ANSWER}")
         return []
@@ -701,7 +703,8 @@ class Fencer:
         # `answered` is False only for a device that did not respond to its status call.
         if guard.kill_reason or guard.answered.get(case.current_step.device, True):
             return []
-        # The agent most likely still waits for its device, and would fence a healthy member.
+        # Kill the agent. It most likely still waits for its device, and would fence a healthy
+        # member.
         return _kill_agent(case, guard, DROPPED)
 
     # --- choosing a level by the target's power state ---
@@ -729,26 +732,23 @@ class Fencer:
         return False
 
     def _awaits_patterns(self, case: _Case, now: Now) -> bool:
-        """Return whether the case waits for the patterns of levels; else set its levels."""
-        target = case.fence.target
-        if (
-            self.known.devices.is_unmatched(target)
-            and now.ms < case.began_ms + PATTERN_MATCH_TIMEOUT_MS
-        ):
-            return True
-        case.levels = self.known.levels(target, now)
-        case.is_unmatched = False
-        return False
+        """Return whether the case still waits for the levels' target patterns to be matched."""
+        is_unmatched = self.known.devices.is_unmatched(case.fence.target)
+        return is_unmatched and now.ms < case.began_ms + PATTERN_MATCH_TIMEOUT_MS
 
     def _awaits_metadata(self, case: _Case) -> bool:
         """Return whether the case needs `on` from an agent whose metadata is still being read."""
         action = case.fence.action
-        return any(
-            (device := self.known.devices.get(id)) and self._is_metadata_loading(device.agent)
-            for level in case.levels
-            if action == "on" or (action == "reboot" and len(level) > 1)
-            for id in level
-        )
+        for level in case.levels:
+            needs_on = action == "on" or (action == "reboot" and len(level) > 1)
+            if not needs_on:
+                continue
+
+            for id in level:
+                device = self.known.devices.get(id)
+                if device and self._is_metadata_loading(device.agent):
+                    return True
+        return False
 
     def _select_levels_for_on(self, case: _Case) -> None:
         target = case.fence.target
@@ -779,7 +779,8 @@ class Fencer:
         ]
         case.level = (responsive_levels or case.levels)[0]
         if case.guard is not None:
-            # A level that uses up each turn would keep the others from ever being tried.
+            # Prefer the level that has failed in the fewest turns. One that uses up each turn would
+            # otherwise keep the others from ever being tried.
             case.level = min(
                 responsive_levels + case.levels,
                 key=lambda ids: self._failed_turns[case.fence.boot, ids],
@@ -829,7 +830,9 @@ class Fencer:
             return [self._fail(fence.case, now)]
 
         has_time = now.ms < case.began_ms + fence.timeout_ms
-        # The earlier reports are outdated, because the failed agents may have switched the power.
+
+        # Query the devices again once they are free. The earlier reports are outdated, because the
+        # failed agents may have switched the power.
         if not case.has_refreshed_reports:
             if case.has_called_agent and not any(map(self._is_in_use, ids)):
                 case.has_refreshed_reports = True
@@ -949,7 +952,10 @@ class Fencer:
         return self._call_agent(case, device, step, now)
 
     def _awaits_target(self, case: _Case, now: Now) -> bool:
-        """Return whether the lost target has restarted, and still has time to rejoin."""
+        """Return whether the lost target has restarted, and still has time to rejoin.
+
+        This also records the new boot in *case*, and starts that time when it is first seen.
+        """
         fence = case.fence
         if case.has_called_agent or fence.action == "on":
             return False
@@ -992,7 +998,8 @@ class Fencer:
         if step.action == "off" and self._can_hide_late_order(case, device, now):
             case.earliest_power_on_ms = now.ms + POWER_CUT_MS + MARGIN_MS
         if self._guard_of(case, step) and case.tries == 1 and device.id == case.level[0]:
-            self._failed_turns[case.fence.boot, case.level] += 1  # until a success clears it
+            # Count the turn as failed in advance; a success clears the count.
+            self._failed_turns[case.fence.boot, case.level] += 1
 
         case.child = self._preloaded.take(device.id, case.fence.target)
         kills = [*self.power.release_device(device.id, now), *self.poll.release_device(device.id)]
@@ -1028,12 +1035,15 @@ class Fencer:
             later_steps += [
                 step for step in self._plan_steps(level, case.fence.action) if _takes_time(step)
             ]
-        remaining_ms = sum(
+        later_ms = sum(
             self.known.call_limit_ms(known, other.action)
             for other in later_steps
             if (known := self.known.devices.get(other.device)) is not None
         )
-        return min(own_ms, left_ms * own_ms // (own_ms + remaining_ms))
+
+        # The time that is left is shared in proportion to the steps' own limits.
+        share_ms = left_ms * own_ms // (own_ms + later_ms)
+        return min(own_ms, share_ms)
 
     def _fail_level(self, case: _Case, why: str) -> list[FencerEffect]:
         """Give up the present level, so that the next one begins."""
@@ -1095,7 +1105,8 @@ class Fencer:
         """Return whether to wait for a device that has accepted *off* and still reports *on*.
 
         Some agents return before the power is cut. A failure here would send a second *off*, which
-        could reach the node after it was switched on again, and leave it off.
+        could reach the node after it was switched on again, and leave it off. The first call starts
+        the time limit, `off_by_ms`.
         """
         device = self.known.devices.get(step.device)
         if device is None or device.param("pcmk_status_retries"):

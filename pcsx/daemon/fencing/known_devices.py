@@ -203,11 +203,9 @@ class KnownDevices:
         invocation_or_error = self.invocation(
             device, action, self.call_limit_ms(device, action), target
         )
-        return (
-            None
-            if isinstance(invocation_or_error, Outcome)
-            else StatusCall(action, invocation_or_error)
-        )
+        if isinstance(invocation_or_error, Outcome):
+            return None
+        return StatusCall(action, invocation_or_error)
 
     def can_fence(self, target: str, now: Now) -> FencingAbility:
         """Return whether this node can fence *target*, as far as its devices have answered."""
@@ -295,11 +293,12 @@ class KnownDevices:
             return "dynamic-list"
         if not metadata.plug_parameter and not device.param("pcmk_host_argument"):
             return "nobody"
+
+        # Prefer `list`, but fall back to `status` once `list` has failed.
         cached = self._lists.get(device.id)
         has_status = metadata.has_action("status")
-        if metadata.has_action("list") and not (
-            has_status and cached is not None and cached.failed
-        ):
+        falls_back = has_status and cached is not None and cached.failed
+        if metadata.has_action("list") and not falls_back:
             return "dynamic-list"
         return "status" if has_status else "none"
 
@@ -454,12 +453,14 @@ class KnownDevices:
 def _action_of(device: Device, action: str) -> str:
     """Return the action to pass to the agent. With sbd, only `off` and `reboot` may be swapped."""
     replaced = device.param(f"pcmk_{action}_action", action)
-    return action if device.is_sbd and not {action, replaced} <= {*_FENCING_ACTIONS} else replaced
+    both_fence = action in _FENCING_ACTIONS and replaced in _FENCING_ACTIONS
+    if device.is_sbd and not both_fence:
+        return action
+    return replaced
 
 
 def _unless_expired(cached: _CachedReach | None, now: Now) -> _CachedReach | None:
-    if cached is None or now.ms - cached.at_ms > (
-        FAILURE_CACHE_MS if cached.failed else REACH_CACHE_MS
-    ):
+    if cached is None:
         return None
-    return cached
+    lifetime_ms = FAILURE_CACHE_MS if cached.failed else REACH_CACHE_MS
+    return None if now.ms - cached.at_ms > lifetime_ms else cached

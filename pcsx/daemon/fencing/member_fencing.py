@@ -133,9 +133,12 @@ class MemberFencing(MemberPart):
         if not devices:
             return []
         configured = [device for id in devices if (device := self.fencer.known.devices.get(id))]
-        banned_nodes = (
-            set[str]() if not configured else set.intersection(*(set(d.banned) for d in configured))
-        )
+
+        # A node is ruled out only if it is banned from all of the devices.
+        banned_nodes = set[str]()
+        if configured:
+            banned_nodes = set.intersection(*(set(device.banned) for device in configured))
+
         is_ready = self.fencer.is_ready(name)
 
         being_fenced = self._cluster_state.ledger.being_fenced

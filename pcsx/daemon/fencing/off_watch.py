@@ -98,6 +98,8 @@ class OffWatch:
                 was_tried = last_trial is not None and last_trial.device == device
                 if was_tried or not self._power.is_idle(device.id):
                     continue
+
+                # The trial is the same query twice, at the same time.
                 calls = self._start_query(device, target) + self._start_query(device, target)
                 children = {call.child for call in calls}
                 due_ms = now.ms + due_after_ms(took_ms)
@@ -159,11 +161,9 @@ class OffWatch:
 
     def _start_query(self, device: Device, target: str) -> list[Spawn]:
         status_call = self._known.status_call(device.id, target)
-        return (
-            []
-            if status_call is None
-            else [Spawn(next(self._children), status_call.invocation, "fence")]
-        )
+        if status_call is None:
+            return []
+        return [Spawn(next(self._children), status_call.invocation, "fence")]
 
     def on_query_exit(self, child: int, exit: Exit, now: Now) -> None:
         """Handle the result of a query. After a failed query, only the agent's result counts."""

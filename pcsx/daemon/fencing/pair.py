@@ -206,22 +206,14 @@ class Pair:
         """
         down_ms = self._cluster_state.config.timers.down_ms
         reach_state = self._cluster_state.reach.get(partner)
-        if reach_state is None:
+        if reach_state is None or reach_state.reach is not Reach.DOWN:
             return self._alone_since_ms + down_ms
-        if reach_state.reach is Reach.DOWN and reach_state.why in (
-            ReachReason.LEFT,
-            ReachReason.REMOVED,
-        ):
+
+        if reach_state.why in (ReachReason.LEFT, ReachReason.REMOVED):
             return None
-        if reach_state.reach is Reach.DOWN and reach_state.why in (
-            ReachReason.SILENCE,
-            ReachReason.BRAIN,
-            ReachReason.PANIC,
-        ):
+        if reach_state.why in (ReachReason.SILENCE, ReachReason.BRAIN, ReachReason.PANIC):
             return 0  # it counts as lost already
-        if reach_state.reach is Reach.DOWN:
-            return reach_state.since_ms + down_ms
-        return self._alone_since_ms + down_ms
+        return reach_state.since_ms + down_ms
 
     # --- the fence race ---------------------------------------------------------------------------
 
@@ -259,11 +251,12 @@ class Pair:
 
     def _delay_ms(self, race: _Race, now: Now) -> int:
         """Return how long this node waits for its first turn, if it notices the loss now."""
-        # A delay of 0 with a schedule means that this node goes first.
         turns = race.turns
+        goes_first = turns.schedule is not None and not turns.delay_ms
         has_stalled = now.ms <= self._stall_overlap_until_ms
-        if has_stalled and turns.schedule is not None and not turns.delay_ms:
-            # The other node may have noticed the loss long ago, and be in its own turn by now.
+        if has_stalled and goes_first:
+            # Skip the first turn: the other node may have noticed the loss long ago, and be in its
+            # own turn by now.
             return turns.without_first(race.partner_turn_ms).delay_ms
         return turns.delay_ms
 
@@ -307,14 +300,14 @@ class Pair:
         has_lower_priority = self._node_priority(node, priorities) < self._node_priority(
             other, priorities
         )
+        timing = timing_of(
+            level, target, history, status_ms=max(filter(None, response_times), default=0)
+        )
+        priority_delay_ms = 0
+        if has_lower_priority:
+            priority_delay_ms = cluster_options(cib).priority_fencing_delay_ms
         return RaceParticipant(
-            timing_of(
-                level, target, history, status_ms=max(filter(None, response_times), default=0)
-            ),
-            was_leader=node == leader,
-            priority_delay_ms=cluster_options(cib).priority_fencing_delay_ms
-            if has_lower_priority
-            else 0,
+            timing, was_leader=node == leader, priority_delay_ms=priority_delay_ms
         )
 
     def _node_priority(self, node: int, priorities: dict[str, int]) -> int:

@@ -85,7 +85,9 @@ class PowerPoll:
         off = {
             id for id, poll in polls.items() if poll.power is Power.OFF and poll.repeats >= repeats
         }
-        is_off = bool(off) and any({*level} <= off for level in self._known.levels(target, None))
+        is_off = bool(off) and any(
+            off.issuperset(level) for level in self._known.levels(target, None)
+        )
         return Power.OFF if is_off else Power.UNKNOWN
 
     def set_targets(self, event: PollPower) -> list[Kill]:

@@ -234,12 +234,14 @@ class PowerWatch:
     def has_report(self, target: str) -> bool:
         """Return whether a device has reported the power of the lost node *target*."""
         reported = (Power.ON, Power.OFF)
-        return any(key[1] == target and power in reported for key, power in self._answers.items())
+        return any(
+            name == target and power in reported for (_, name), power in self._answers.items()
+        )
 
     def has_failed(self, target: str) -> bool:
         """Return whether a device did not report the power of the lost node *target*."""
         return any(
-            key[1] == target and power is Power.SILENT for key, power in self._answers.items()
+            name == target and power is Power.SILENT for (_, name), power in self._answers.items()
         )
 
     def power(self, device: str, target: str, boot: int, now: Now) -> Power:
@@ -374,6 +376,7 @@ class PowerWatch:
         """Repeat the query about *target* soon, if the last reply was wrong or missing."""
         baseline = self._baselines.get((device, target))
         if baseline is not None and baseline.power is not Power.ON:
+            # Backdate the baseline, which makes its renewal due.
             self._baselines[device, target] = replace(baseline, at_ms=now.ms - BASELINE_INTERVAL_MS)
             self.schedule_power_check(now)
 
@@ -402,11 +405,16 @@ class PowerWatch:
         baseline = self._baselines.get((device.id, target))
         if baseline is None or (baseline.device, baseline.boot) != (device, boot):
             return True
-        # The last *on* is too old for rule 3 of the module docstring, and a new one would meet it.
-        if any(
-            baseline.on_ms <= ms + self.late_ms < now.ms for ms in self._absent_since_ms.values()
-        ):
+
+        # Query soon if the last *on* is too old for rule 3 of the module docstring, and a new one
+        # would meet that rule.
+        is_too_old = any(
+            baseline.on_ms <= since_ms + self.late_ms < now.ms
+            for since_ms in self._absent_since_ms.values()
+        )
+        if is_too_old:
             return baseline.power is Power.ON or now.ms - baseline.at_ms >= BASELINE_RETRY_MS
+
         every_ms = BASELINE_INTERVAL_MS
         if baseline.power is not Power.ON:  # back off: a BMC may lock an account that keeps failing
             every_ms = min(BASELINE_INTERVAL_MS, BASELINE_RETRY_MS * max(1, baseline.failures))
@@ -485,12 +493,19 @@ class PowerWatch:
         self.schedule_power_check(now)  # the device is free for the next query
         baseline = self._baselines.get(key)
         previous = baseline if baseline is not None and baseline.device == device else None
-        on_boot = query.boot
-        on_ms = now.ms
+
+        # A missing answer keeps the last *on*, and any other answer than *on* discards it.
+        if power is Power.ON:
+            on_boot = query.boot
+            on_ms = now.ms
+        elif power is Power.SILENT and previous is not None:
+            on_boot = previous.on_boot
+            on_ms = previous.on_ms
+        else:
+            on_boot = on_ms = 0
+
         response_ms: int | None = took_ms
         if power is not Power.ON:
-            kept = previous if previous is not None and power is Power.SILENT else None
-            on_boot, on_ms = (kept.on_boot, kept.on_ms) if kept is not None else (0, 0)
             response_ms = previous.took_ms if previous is not None else None
 
         failures = 1 + (previous.failures if previous is not None else 0)

@@ -228,7 +228,10 @@ class SilentNodes:
                 yield str(cluster_state.name_of(id)), reach_state.boot.counter
 
     def _should_start_querying(self, node: int, boot: int) -> bool:
-        """Return whether this member must start to query the power state of the lost *node*."""
+        """Return whether this member must start to query the power state of the lost *node*.
+
+        It decides only once for each boot, view and leader. Repeated calls return False.
+        """
         situation = (boot, self._cluster_state.view, self._cluster_state.leader)
         if self._last_assignment.get(node) == situation:
             return False
@@ -243,8 +246,6 @@ class SilentNodes:
             for id in self._fences.executors(node, "off")
             if cluster_state.reaches(id) is Reach.UP
         ]
-        return cluster_state.me == (
-            cluster_state.leader
-            if cluster_state.leader in candidates
-            else next(iter(candidates), 0)
-        )
+        if cluster_state.leader in candidates:
+            return cluster_state.me == cluster_state.leader
+        return bool(candidates) and cluster_state.me == candidates[0]

@@ -208,8 +208,9 @@ class SoloFencing:
             inputs.target if inputs.is_target_lost and inputs.has_fence_device else None
         )
 
-        # This also runs during an attempt: the other node starts a new schedule whenever the link
-        # breaks again, and turns from the old schedule would overlap with it.
+        # Reset the turns when the target returns, and time them from its next loss, even during an
+        # attempt. The other node starts a new schedule whenever the link breaks again, and turns
+        # from the old schedule would overlap with it.
         if inputs.target is None:
             self._lost_ms = None
             self.failures = 0

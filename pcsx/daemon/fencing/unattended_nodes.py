@@ -106,7 +106,8 @@ class UnattendedNodes:
     def _is_unattended(self, id: int) -> bool:
         """Return whether the absent node *id* may run services, and nothing is fencing it."""
         state = self.cluster_state
-        # Such a device would confirm any *off*, and the services would then run twice.
+        # Leave a node alone if its device has a wrong plug. That device would confirm any *off*,
+        # and the services would then run twice.
         if self._absences[id].has_wrong_plug:
             return False
         if state.reaches(id) is Reach.UP or state.ledger.open_case(id) is not None:
@@ -148,6 +149,7 @@ class UnattendedNodes:
         name = str(state.name_of(id))
         by = cluster_author(state.name)
         wall_s = now.wall_s
+
         # Never a reboot: somebody may have switched the machine off to work on it.
         limit_ms = self.fencer.limit_ms(name, "off")
         boot = state.newest_boot(id)

@@ -151,20 +151,22 @@ class WatchdogPolicy:
         if self._last_command is None:
             self._requested_timeout_s = self.wanted_timeout_s
 
-        # The others rely on the old value until all have received the new one.
-        must_reset = self._are_stops_overdue or (
-            (self._is_relied_on or self._may_peers_rely) and not quorate
-        )
+        # Reset on loss of quorum also while a withdrawal is on its way, because the others rely on
+        # the old attribute value until all have received the new one.
+        is_reset_expected = self._is_relied_on or self._may_peers_rely
+        must_reset = self._are_stops_overdue or (is_reset_expected and not quorate)
         if must_reset and self.timeout_ms:
             return self._command(Watch.BITE)
 
-        # Nodes that still know a shorter timeout would take over before the reset.
+        # Change the timeout only once no node knows the old one. A node that still knew a shorter
+        # timeout would take over before the reset.
         if self._has_outdated_timeout and quorate and not self._is_announced:
             self.timeout_ms = 0
             self._requested_timeout_s = self.wanted_timeout_s
             return [*self._command(Watch.DISARM), *self._command(Watch.PET)]
 
-        # Nodes that believe in the watchdog would take over from a daemon that has crashed.
+        # Disarm only once no node believes in the watchdog. Such a node would take over from a
+        # daemon that has crashed.
         if self.is_withdrawn and quorate and not self._is_announced:
             self.timeout_ms = 0
             return self._command(Watch.DISARM)
@@ -204,7 +206,8 @@ class WatchdogPolicy:
 
     def disarm(self) -> list[Guard]:
         """Disarm the watchdog, because no resource runs here that others could take over."""
-        # Only a reset can still end such a resource before it starts elsewhere.
+        # Stay armed after a failed or overdue stop. Only a reset can still end that resource before
+        # it starts elsewhere.
         if self._has_failed_stop or self._are_stops_overdue:
             return []
         return [] if self._last_command is None else self._command(Watch.DISARM)

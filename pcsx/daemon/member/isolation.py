@@ -60,7 +60,8 @@ class Isolation(MemberPart):
         alive = {ip_interface(address).ip for address in connected}
         links = (ip_address(link.host) for link in state.config.node(state.me).addresses)
 
-        # The list of connected addresses never has the other kinds.
+        # Loopback and link-local IPv6 addresses never count as dead, because *connected* omits
+        # them even if they work.
         self._dead_links = sum(
             address not in alive
             for address in links
@@ -74,13 +75,16 @@ class Isolation(MemberPart):
             self._most_dead_links = self._dead_links
 
         if regular.joined:
-            # A dead link weighs more than quorum, which does not show that clients got through.
+            # Report how badly this node was cut off: two points for each dead link, and one for
+            # lost quorum. Quorum weighs less, because it does not show that clients got through.
             isolation = 2 * self._most_dead_links + (0 if self._had_quorum else 1)
             if self._cluster_state.declarations.duplicable:
                 # The status for this view is sent next, so the DC has this before it plans.
                 self._local.set(((ISOLATION, str(isolation)),))
 
-            # An address that is assigned after the carrier has returned causes no event.
+            # Once a node has joined, assume that all links work again. Only a change of carrier
+            # updates the count, so a link that got its address after its carrier had returned
+            # would otherwise stay dead, and this node might count as isolated for good.
             self._dead_links = 0
 
         self._is_check_due = bool(self._isolated_starts)
@@ -122,9 +126,11 @@ class Isolation(MemberPart):
             failure = history.last_failure(resource)
             has_failed = failure is not None and failure.call == call
 
-            # The start has not ended, or what it has left behind must be stopped first.
-            if history.may_run(resource) and (has_failed or not history.is_running(resource)):
-                continue
+            if history.may_run(resource):
+                if has_failed:
+                    continue  # what the failed start has left behind must be stopped first
+                if not history.is_running(resource):
+                    continue  # the start has not ended, or a later operation has failed
 
             del self._isolated_starts[resource]
             if has_failed:

@@ -218,6 +218,10 @@ class ReceivedOrders(MemberPart):
             self._local.set(changed.attributes)
         elif changed.node == self._cluster_state.me and self._cluster_state.in_charge:
             # Likewise the fail counts that the DC clears, or it would go on counting from them.
-            deletions = (pair for pair in changed.attributes if not pair[1])
-            self._local.set(tuple(p for p in deletions if kind_of(p[0]) is TransientKind.FAILURE))
+            deleted_failures = tuple(
+                (name, value)
+                for name, value in changed.attributes
+                if not value and kind_of(name) is TransientKind.FAILURE
+            )
+            self._local.set(deleted_failures)
         return self._remotes.forward(sender, changed.node, changed, now)

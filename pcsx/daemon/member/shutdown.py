@@ -205,10 +205,11 @@ class Shutdown(MemberPart):
         assert self._shutdown_since_ms is not None
         if self._cluster_state.stops_resources:
             return self._stop_all("this daemon is stopping, and has no quorum", now)
-        self._dc_check_ms = min(
-            min(self._cluster_state.open_orders.idle_from_ms, now.ms) + DC_WAIT_MS,
-            self._shutdown_since_ms + self._escalation_ms,
-        )
+
+        # Give up once the DC has been idle for `DC_WAIT_MS`, or the whole shutdown takes too long.
+        idle_since_ms = min(self._cluster_state.open_orders.idle_from_ms, now.ms)
+        escalation_ms = self._shutdown_since_ms + self._escalation_ms
+        self._dc_check_ms = min(idle_since_ms + DC_WAIT_MS, escalation_ms)
         return self._stop_without_dc(now) if self._dc_check_ms <= now.ms else []
 
     @property
@@ -222,11 +223,9 @@ class Shutdown(MemberPart):
 
     def _on_released(self, _sender: int, consent: messages.NodeReleased, now: Now) -> list[Effect]:
         """Leave with the DC's consent. Ignore a late consent that was meant for an earlier boot."""
-        return (
-            self.leave(now)
-            if consent.node == self._cluster_state.me and self.is_shutting_down
-            else []
-        )
+        if consent.node == self._cluster_state.me and self.is_shutting_down:
+            return self.leave(now)
+        return []
 
     def begin(self, now: Now) -> list[Effect]:
         """Begin the shutdown: the DC moves this node's resources away, and then releases it."""
@@ -327,7 +326,8 @@ class Shutdown(MemberPart):
             return frozenset(local_resources)
         unmanaged = instances_of(left_alone(cib), local_resources)
         running = unmanaged & {*local.history.active, *local.executor.active}
-        # Otherwise a file system would be unmounted under a database that keeps running.
+        # Also spare what those need. Otherwise a file system would be unmounted under a database
+        # that keeps running.
         return unmanaged | needed_by(cib, running, local_resources)
 
     def leave(self, now: Now) -> list[Effect]:
@@ -353,10 +353,8 @@ class Shutdown(MemberPart):
             return reports
 
         if self._fencer.has_begun_switching:
-            until_ms = self._fencing_wait_until_ms = (
-                self._fencing_wait_until_ms or now.ms + FENCING_WAIT_MS
-            )
-            if now.ms < until_ms:
+            self._fencing_wait_until_ms = self._fencing_wait_until_ms or now.ms + FENCING_WAIT_MS
+            if now.ms < self._fencing_wait_until_ms:
                 self._leave_at_ms = now.ms + CHECK_MS
                 return []
 
@@ -471,7 +469,8 @@ class Shutdown(MemberPart):
     def _resume(self, now: Now) -> list[Effect]:
         """Execute the DC's orders again."""
         self._state_writer.set_stops_resources(False)
-        # A member reports what it is running, but a rejected node has been replaced.
+        # Call off the reset, unless this node was rejected. A member reports what it is running,
+        # but the services of a rejected node are taken over.
         if not self.verdict:
             self.watchdog_policy.cancel_stop_deadline()
 
@@ -480,7 +479,9 @@ class Shutdown(MemberPart):
         if self._stopping:
             return []
         effects = self._member_port.run(executor.Resume(), now)
-        # `StopAll` has cancelled their monitors, which the DC orders again only after a probe.
+
+        # Have the spared resources probed again. `StopAll` has cancelled their monitors, which the
+        # DC orders again only after a probe.
         for resource in sorted(kept):
             cleaned = self._local.clean(resource, refresh=True, keeps_deleted=False)
             effects += self._member_port.apply_local_effects(cleaned, now)
@@ -589,7 +590,8 @@ class Shutdown(MemberPart):
         if self._cluster_state.view is None:
             return []
 
-        # Its delivery here ends the previous promise, so all others must have it by then.
+        # Send it as a SAFE message. Its delivery here ends the previous promise, so all others must
+        # have it by then.
         changed = messages.AttributesChanged(self._cluster_state.me, changes)
         return self._member_port.step_ring(port.Multicast(messages.encode(changed), safe=True), now)
 
@@ -607,7 +609,8 @@ class Shutdown(MemberPart):
         return []
 
     def _on_watchdog_reported(self, value: str, now: Now) -> list[Effect]:
-        # A node that was just cut off delivers to itself, while the others rely on the old value.
+        # Count the delivery only in a view whose members are a quorum. A node that was just cut off
+        # delivers to itself, while the others rely on the old value.
         state = self._cluster_state
         if not Voters(state.config).have_quorum(state.members):
             return []

@@ -214,7 +214,10 @@ class StateWriter:
         """Store the status of the member *sender*. A *short* one keeps the known records."""
         state = self.cluster_state
         table = self.cluster_state.node_table
-        (table.store_short_status if short else table.take)(sender, status, now.wall_s)
+        if short:
+            table.store_short_status(sender, status, now.wall_s)
+        else:
+            table.take(sender, status, now.wall_s)
         state.open_orders.sync_with_status(sender, status, table.nodes[sender].history, now)
         self._add_cases(
             sender, (case for case, executor in state.ordered.items() if executor == sender)
@@ -240,8 +243,10 @@ class StateWriter:
             for id, node in state.node_table.nodes.items()
             if (report := node.attributes.get(READINESS))
         }
-        # Each member repeats its report after a node is lost. That must not delay the failover.
-        if inputs and inputs <= self._fault_inputs:
+
+        # Skip the evaluation if no report is new. Each member repeats its report after a node is
+        # lost, and that must not delay the failover.
+        if inputs and inputs.issubset(self._fault_inputs):
             return False
         self._fault_inputs = inputs
         before = state.known_faults

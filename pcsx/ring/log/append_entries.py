@@ -184,7 +184,13 @@ class Leader:
         if member is None or state.is_amnesiac(node):
             return
         state.log_states[node] = LogState(
-            state.term, 0, 0, 0, leading=False, amnesiac=True, blocked=False
+            state.term,
+            last_term=0,
+            last_index=0,
+            commit=0,
+            leading=False,
+            amnesiac=True,
+            blocked=False,
         )
         state.log_state_boots[node] = member.counter
         self._reconfiguration.make_automatic_changes()
@@ -266,7 +272,8 @@ class Follower:
 
         if message.round:
             boot = state.members[sender].counter if sender in state.members else 0
-            # After a restart, this node keeps its promises only for the timeout on its disk.
+            # Promise a longer timeout only once its configuration is on disk. After a restart,
+            # this node keeps its promises only for the timeout that it finds there.
             is_stored = state.entries.voters_index <= state.durable_index
             state.promise_ms = state.down_ms if is_stored else min(state.down_ms, state.promise_ms)
             state.promises.give(sender, message.term, now.ms + state.promise_ms, boot=boot)
@@ -366,7 +373,8 @@ class Follower:
     ) -> None:
         """Respond to the leader, once the data that the response depends on is on disk."""
         state = self._state
-        # The timeout may have grown since the promise was made. The lease would then outlast it.
+        # Report the promise that was made, not the current timeout. That may have grown since,
+        # and the lease would then outlast the promise.
         promise_ms = state.promise_ms if state.can_vote else 0
         response = AppResp(state.term, granted, match, round_, promise_ms, now.ms)
         # An acknowledgement that precedes the write lets the leader commit an entry that a power

@@ -339,8 +339,10 @@ class Applier:
                 config = self._config_committed(entry, now)
             elif isinstance(state.role, Leading):
                 self._on_leader_commit(state.role, entry, now)
+
         if config is not None:
-            state.on_config(config, last < leader_commit)
+            is_behind = last < leader_commit
+            state.on_config(config, is_behind)
         state.reads.applied(state.commit_index)
         if isinstance(state.role, Leading):
             state.check_caught_up()
@@ -390,11 +392,14 @@ class Applier:
         return entry.kind is EntryKind.JOINT and is_last and isinstance(state.role, Leading)
 
     def _on_leader_commit(self, leading: Leading, entry: LogEntry, now: Now) -> None:
+        """Take the leader's next step if *entry* is the first of its term, or a JOINT entry."""
         entries = self._state.entries
         if entry.index == leading.noop:
             leading.noop_committed = True
             self._reconfiguration.track_missing_voters(leading, now)
             self._replication.send_first_lease(leading, now)
+
+            # Finish a joint change that an earlier leader has begun, before any new one.
             if entries.voters.joint is not None and entries.voters_index < entry.index:
                 self._reconfiguration.finish_change(leading)
             else:

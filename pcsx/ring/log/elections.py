@@ -162,7 +162,13 @@ class Elections:
     def _campaign(self, now: Now, *, resigned: int = 0) -> None:
         """Request pre-votes. The candidate gives up after *down*."""
         state = self._state
-        candidate = Candidate(state.term + 1, True, resigned, now.ms + state.down_ms, now.ms)
+        candidate = Candidate(
+            state.term + 1,
+            pre=True,
+            resigned=resigned,
+            give_up_ms=now.ms + state.down_ms,
+            resend_ms=now.ms,
+        )
         state.role = candidate
         self._request_votes(candidate, now)
         self.count_vote(candidate, state.me, now)
@@ -351,8 +357,9 @@ class Elections:
             case Following(current_leader) if current_leader == leader:
                 state.role.due_ms = state.election_timeout(now)
             case _:
-                # Otherwise, if this leader is lost, the same nodes would not be ranked again. They
-                # would wait for the election timeout, which can outlast their quorum.
+                # Forget the last ranking, so that the same nodes are ranked again if this leader is
+                # lost. They would otherwise wait for the election timeout, which can outlast their
+                # quorum.
                 self._ranked_election = None
                 self.follow(leader, now)
 

@@ -215,7 +215,8 @@ class ReadBarriers:
 
     def __init__(self, boot: Boot, out: Outbox) -> None:
         self._out = out
-        # Otherwise a late answer to an earlier boot could pass a barrier with an old commit index.
+        # Each boot numbers its requests from its own starting point. Otherwise a late answer to an
+        # earlier boot could pass a barrier with an old commit index.
         self._last_request_number = boot.first_request
         self._requests: dict[int, tuple[int, int]] = {}
         """The ticket and deadline of each request to the leader, by request number."""

@@ -155,10 +155,12 @@ class Log(RaftState):
         return max(own_ms, self.seen_lease.confirmed_ms) or None
 
     def last_contact_ms(self, node: int) -> int | None:
-        """Return the latest time from which *node* can count its quorum; None unless leading.
+        """Return when *node* last had contact with a leader, at the latest; None unless leading.
 
-        That is its last contact with this leader, or with an earlier one that a quorum still
-        confirmed (docs/internals/ring.md, 6.12).
+        A node keeps quorum only for a fixed time after such a contact, so the wait for its watchdog
+        counts from here. The result is the later of two times: when its last clock stamp reached
+        this leader, and when a quorum can last have confirmed an earlier leader
+        (docs/internals/ring.md, 7.50).
         """
         if not isinstance(self.role, Leading):
             return None
@@ -267,9 +269,12 @@ class Log(RaftState):
         """Process the log states and boot counters that nodes report while forming a view."""
         self.log_states |= reports
         self.log_state_boots |= boots
-        # Otherwise a leader that only the witness hears could keep its lease.
+
+        # Cancel promises early only if the witness is reachable, or there is none. Behind an
+        # unreachable witness, a leader that only the witness hears could still hold its lease.
         if self.witness_reachable or not self.voters.has_witness:
             self.promises.void_if_leaderless(self.voters, reports)
+
         self.solo.go_solo_if_partner_lost_log(now)
         self.reconfiguration.make_automatic_changes()
         self._elections.on_log_states(reports, now)
@@ -326,7 +331,9 @@ class Log(RaftState):
             case Leading() as leading:
                 self._leader.durable(leading, now)
             case Following(deferred_commit=deferred) as following if deferred is not None:
-                following.deferred_until_ms = now.ms  # the answer to the leader is sent first
+                # The new entries are on disk, so apply the deferred commit at the next tick.
+                # Applying it here would delay the answer to the leader.
+                following.deferred_until_ms = now.ms
             case Candidate(pre=False) as candidate if durable.hard.term == candidate.term:
                 if durable.hard.voted_for == self.me:
                     self._elections.count_vote(candidate, self.me, now)
@@ -397,7 +404,10 @@ class Log(RaftState):
 
     def unblock(self, by: str, now: Now) -> None:
         """Override `wait_for_all` for this boot, at the request of the administrator *by*."""
+        # Also forget that other nodes have reported commits which this log lacks. While it knows
+        # of any, this node does not campaign (`Elections.can_campaign`), blocked or not.
         self.known_commit_index = 0
+
         if not self.blocked:
             return
         self.allow_campaign(

@@ -137,8 +137,9 @@ class LeaderFacts:
 def automatic_change(config: RingConfig, facts: LeaderFacts) -> tuple[RingConfig, str] | None:
     """Return the next automatic configuration change and its reason, or None."""
     voters = weights(config)
-    # Without such a quorum the change could never be committed, and the pending entry would prevent
-    # the survivor of a two-node cluster from continuing alone.
+    # Demote a voter that has lost its log only if the intact voters are a quorum. Otherwise the
+    # change could never be committed, and the pending entry would prevent the survivor of a
+    # two-node cluster from continuing alone.
     can_commit = has_quorum(config, voters.keys() - set(facts.amnesiacs))
     for node in sorted(voters):
         if node == WITNESS:
@@ -241,6 +242,7 @@ class Reconfiguration:
             self._append_change(with_former_timeout(config, state.voters.newest), ticket)
 
     def _check_change(self, config: RingConfig) -> str:
+        """Return why *config* must be refused, or an empty string if it is acceptable."""
         state = self._state
         leading = self._state.role
         # A change before the first commit of a term could compete with an uncommitted change of an
@@ -248,6 +250,8 @@ class Reconfiguration:
         if not isinstance(leading, Leading) or not leading.noop_committed:
             return "this node is not the leader"
 
+        # A change may queue behind an automatic one, but not behind another requested one. Only
+        # requested changes have tickets.
         was_requested = leading.queued_change is not None or any(
             index >= state.entries.voters_index
             and state.entries.at(index).kind is not EntryKind.APP
@@ -401,11 +405,12 @@ class Reconfiguration:
         """With `last_man_standing`, start a timer for each voter that is missing from the view."""
         state = self._state
         window_ms = lms_window_ms(state.voters.newest)
-        missing = (
-            []
-            if window_ms is None
-            else [n for n in state.voters.ids if n not in state.members and n != WITNESS]
-        )
+        missing: list[int] = []
+        if window_ms is not None:
+            missing = [
+                node for node in state.voters.ids if node not in state.members and node != WITNESS
+            ]
+
         leading.gone &= set(missing)
         leading.gone_at_ms = {
             node: leading.gone_at_ms.get(node, now.ms + (window_ms or 0))

@@ -50,7 +50,7 @@ class Replication:
         """Send the appended entries, or keep batching while enough writes are in flight."""
         out = self._out
         if leading.unflushed and out.batching and len(leading.unflushed) < APP_ENTRIES:
-            leading.flush_due_ms = now.ms
+            leading.flush_due_ms = now.ms  # at the next tick, with the entries of queued events
         elif leading.unflushed:
             is_urgent = (
                 out.in_flight < WRITES_IN_FLIGHT
@@ -84,6 +84,7 @@ class Replication:
         self, leading: Leading, nodes: Collection[int], now: Now, *, round_: int = 0
     ) -> None:
         """Send each of *nodes* the entries that it lacks, and the round to all of them."""
+        # Both group the nodes by the next index, because each group gets one message.
         nodes_with_room: dict[int, list[int]] = {}
         nodes_without_room: dict[int, list[int]] = {}
         members = self._state.members
@@ -207,9 +208,13 @@ class Replication:
             leading.round_due_ms = now.ms  # the next round gives them a lease
 
     def read(self, leading: Leading, asker: int, number: int, now: Now) -> None:
-        """Answer a read barrier, immediately if the lease is valid, or else after a new round."""
+        """Answer a read barrier, immediately if the lease is valid, or else after a new round.
+
+        *asker* is the node that has requested it, or 0 for this one.
+        """
         reads = self._state.reads
-        # Until then its commit index may be lower than that of the previous leader.
+        # Refuse until the first entry of this term is committed. Before that, this leader's commit
+        # index may be lower than that of the previous one.
         if not leading.noop_committed:
             reads.answer(asker, number, index=None)
         elif now.ms < leading.rounds.lease_until_ms:
@@ -253,7 +258,8 @@ class Replication:
         responsive = [node for node in responsive if not state.has_failed_disk(node)]
         is_needed = not state.voters.have_quorum({state.me, *responsive})
 
-        # If only the witness knew of an entry, it would refuse every candidate for good.
+        # Have the witness acknowledge only what is on this disk; index 0 acknowledges nothing. If
+        # only the witness knew of an entry, it would refuse every candidate for good.
         last = state.durable_index if is_needed else 0
         if not round_ and last < progress.next:
             return

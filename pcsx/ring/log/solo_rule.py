@@ -149,7 +149,8 @@ class SoloRule:
             )
             return
         self._out.intend(SoloIntent(node, boot, self._state.boot.counter))
-        # Otherwise a crash during fencing would leave no record that the partner may be off.
+        # Answer only once the intent is on disk. Otherwise a crash during fencing would leave no
+        # record that the partner may be off.
         self._out.emit_durable(FenceIntentRecorded(ticket))
 
     def go_solo_if_partner_lost_log(self, now: Now) -> None:
@@ -250,7 +251,8 @@ class SoloRule:
         """Append *config*, in which this node is a quorum, and *facts*; then campaign."""
         state = self._state
         self._elections.follow(0, now)
-        # In the old term, these entries could be mistaken for others at the same index.
+        # Begin a new term. In the old one, these entries could be mistaken for others at the same
+        # index.
         self._out.remember(term=state.term + 1, voted_for=state.me)
         first = state.last_index + 1
         entries = [LogEntry(first, state.term, EntryKind.CONFIG, config.to_bytes())]
@@ -262,4 +264,6 @@ class SoloRule:
             state.tickets[first] = (state.term, ticket)
         # This node's own vote is the quorum, once it is on disk.
         give_up_ms = now.ms + state.down_ms
-        state.role = Candidate(state.term, False, 0, give_up_ms, give_up_ms)
+        state.role = Candidate(
+            state.term, pre=False, resigned=0, give_up_ms=give_up_ms, resend_ms=give_up_ms
+        )

@@ -75,10 +75,14 @@ class CoordinatorOrder(TotalOrder):
     def _send_waiting(self, now_ms: int) -> None:
         """Number the waiting messages of this node, as many as the slowest member allows."""
         queue = self._queue
+
+        # While more events are queued, defer numbering to the next tick, so that their messages
+        # share one batch. A full batch is numbered at once.
         if queue and self._out.batching and len(queue) < BATCH_MESSAGES:
             self._queue_due_ms = now_ms
             return
         self._queue_due_ms = None
+
         while queue and (room := self._free_window(now_ms)):
             first = self._next_send_number
             messages = [queue.popleft()]
@@ -140,6 +144,7 @@ class CoordinatorOrder(TotalOrder):
             number += 1
         self._received_upto = sequence
 
+        # Unless a SAFE message is waiting to become stable, the new ones are delivered at once.
         if self._highest_safe <= self._delivered:
             self._delivered = sequence
             self.outlet.deliver(previous + 1, items)

@@ -92,6 +92,9 @@ class MemberOrder(TotalOrder):
     def _send_waiting(self, now_ms: int) -> None:
         """Send the waiting messages, as many as the window allows."""
         queue = self._queue
+
+        # While more events are queued, defer sending to the next tick, so that their messages
+        # share one batch. A full batch is sent at once.
         if queue and self._out.batching and len(queue) < BATCH_MESSAGES:
             self._queue_due_ms = now_ms
             return
@@ -102,12 +105,14 @@ class MemberOrder(TotalOrder):
         is_direct = True
         while queue:
             safe, payload = message = queue[0]
-            size = self._window_bytes + len(payload)
-            unordered = number - 1 - self._ordered_upto
-            if unordered and (unordered >= WINDOW_MESSAGES or size > WINDOW_BYTES):
+            window_bytes = self._window_bytes + len(payload)
+            in_flight = number - 1 - self._ordered_upto
+            # Stop at a full window. An empty one admits a message of any size.
+            if in_flight and (in_flight >= WINDOW_MESSAGES or window_bytes > WINDOW_BYTES):
                 break
+
             self._undelivered[number] = queue.popleft()
-            self._window_bytes = size
+            self._window_bytes = window_bytes
             number += 1
             batch.append(message)
             if is_direct and (safe or not self._is_group_message(payload)):
@@ -149,7 +154,10 @@ class MemberOrder(TotalOrder):
         self, first: int, stable: int, items: Sequence[OrderedMessage], now_ms: int
     ) -> None:
         """Store ordered messages, deliver the next ones, and schedule requests for missing ones."""
-        is_ack_request = not items and stable <= self._stable < self._received_upto
+        # The coordinator reminds a member to acknowledge by sending no items. The same message
+        # announces stability, so it counts as a reminder only if it makes nothing newly stable,
+        # and some messages held here are not stable yet.
+        is_reminder = not items and stable <= self._stable and self._stable < self._received_upto
         old_acked = self._acked
         old_received_upto = self._received_upto
 
@@ -167,9 +175,15 @@ class MemberOrder(TotalOrder):
         self._schedule_nack(now_ms, filled=self._received_upto > old_received_upto)
         self._schedule_ack(now_ms)
 
-        # The coordinator has missed our last acknowledgement, so resend it.
-        if is_ack_request and self._acked == old_acked == self._received_upto == first - 1:
-            self._send_ack()
+        # Repeat the last acknowledgement if it already covered all that the coordinator has sent
+        # (up to `first - 1`), because then it was lost. In the other cases, a new acknowledgement
+        # or a request for the missing messages has been sent or scheduled above.
+        if is_reminder:
+            had_acked_all = old_acked == self._acked == self._received_upto
+            is_nothing_missing = self._received_upto == first - 1
+            if had_acked_all and is_nothing_missing:
+                self._send_ack()
+
         if self._queue:
             self._send_waiting(now_ms)
 
@@ -246,6 +260,7 @@ class MemberOrder(TotalOrder):
             self._stable_poll.stop()
 
     def _send_ack(self, *, asks: bool = False, direct: bool = False) -> None:
+        """Acknowledge all that was received. *asks* requests the stable sequence number."""
         self._acked = self._received_upto
         self._ack_due_ms = None
         self._out.send(self._coordinator, Ack(self.view.id, self._acked, asks), direct=direct)

@@ -76,12 +76,14 @@ class TotalOrder(ABC):
         self._readers = readers
         self._queue: deque[UnorderedMessage] = deque()
         self._queue_due_ms: int | None = None
+        """When to send the queue, if that was deferred to collect a batch."""
         self._next_send_number = 1
         self._undelivered: dict[int, UnorderedMessage] = {}
         """This node's messages by their number, from when they are sent until they are delivered.
         """
         self._items: dict[int, OrderedMessage] = {}
         self._kept_from = 1
+        """Messages before this sequence number were stable and delivered, and are discarded."""
         self._received_upto = 0
         """Every message up to this sequence number was received."""
         self._delivered = 0
@@ -108,7 +110,8 @@ class TotalOrder(ABC):
     @property
     def is_settled(self) -> bool:
         """Whether no message is waiting to be sent or delivered."""
-        return len(self._items) == self._delivered - self._kept_from + 1 and not self._queue
+        delivered_and_kept = self._delivered - self._kept_from + 1
+        return len(self._items) == delivered_and_kept and not self._queue
 
     @property
     def has_paused(self) -> bool:
@@ -205,6 +208,7 @@ class TotalOrder(ABC):
         return tuple(self._ranges(self._kept_from, max(self._items, default=0)))
 
     def _ranges(self, first: int, last: int) -> list[tuple[int, int]]:
+        """Return the unbroken ranges of the messages from *first* to *last* that are held here."""
         ranges: list[tuple[int, int]] = []
         for sequence in sorted(number for number in self._items if first <= number <= last):
             if ranges and ranges[-1][1] == sequence - 1:
