@@ -117,11 +117,11 @@ def verify_chain(
     trusted = {key for node in config.nodes for key in node.keys}
     for fields in _FORMAT.iter_unpack(message[len(CHAIN_MARK) :]):
         proof = AdmissionProof(*fields)
-        # If this node has seen the admission, the subject is in its configuration or was removed.
-        # Without this check, a removed node could get back in with its old proof.
+        # Skip an admission that this node has seen: its subject is in the configuration, or was
+        # removed. A removed node could otherwise get back in with its old proof.
         if proof.serial <= admissions(config):
             continue
-        # Without this check, a removed node or a stranger could vouch for itself.
+        # Skip an unknown issuer, or a removed node or a stranger could vouch for itself.
         if proof.issuer not in trusted:
             continue
 

@@ -112,7 +112,10 @@ class _LazyTable(dict[Any, Any]):
 
 
 def put_int(out: bytearray, value: int) -> None:
-    """Append the integer *value*."""
+    """Append the integer *value*.
+
+    Unless it is small, the first byte is `SMALL` plus the length, plus 16 if it is negative.
+    """
     if 0 <= value < SMALL:
         out.append(value)
         return
@@ -130,6 +133,8 @@ def read_long_int(data: bytes, offset: int, first: int) -> tuple[int, int]:
     if length == 0 or end > len(data):
         raise Malformed("truncated integer")
     value = int.from_bytes(data[offset:end], "big")
+
+    # Only the shortest encoding is valid: no leading zero byte, and no value that fits into one.
     if first >= SMALL + 16:
         if value >> (8 * (length - 1)) == 0 and length > 1:
             raise Malformed("non-canonical integer encoding")

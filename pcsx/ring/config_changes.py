@@ -169,7 +169,9 @@ def without_link(config: RingConfig, link: int) -> RingConfig:
         if match is None:
             options.append((name, value))
         elif int(match[1]) != link:
-            number = int(match[1]) - (int(match[1]) > link)
+            number = int(match[1])
+            if number > link:
+                number -= 1
             options.append((f"link{number}_{match[2]}", value))
     return replace(config, nodes=nodes, options=tuple(sorted(options)))
 

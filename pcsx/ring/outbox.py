@@ -166,7 +166,7 @@ class Outbox:
     def fail(self) -> None:
         """Abandon the disk, and drop the effects that are waiting for it."""
         self.failed = True
-        # They would acknowledge data that will never be on disk.
+        # Drop the held effects, which would acknowledge data that will never be on disk.
         self._pending_writes.clear()
         self._held.clear()
 
@@ -182,7 +182,8 @@ class Outbox:
             self._held.clear()
         elif self._has_data:
             effects = [self._persist(), *effects]
-        # They may depend on an earlier step's write, which has not completed yet.
+        # With nothing new to write, held effects wait for the last write in flight, because they
+        # may depend on it.
         elif self._held and self._pending_writes:
             self._pending_writes[-1].held += self._held
             self._held = []

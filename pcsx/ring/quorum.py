@@ -147,6 +147,7 @@ def _is_majority(weight: Mapping[int, int], nodes: Collection[int]) -> bool:
 
 
 def _quorum_value(weight: Mapping[int, int], values: Mapping[int, int]) -> int:
+    """Return the highest value that nodes with more than half of the *weight* have reached."""
     total = sum(weight.values())
     sum_so_far = 0
     reached = sorted(

@@ -324,6 +324,7 @@ class Ring:
             )
             config = replace(config, nodes=nodes)
 
+        # During a key rotation, put the secret first whose public key is in the configuration.
         identity, *others = self._identities
         if others:
             configured_keys = config.node(self.me).keys if config.has(self.me) else ()
@@ -498,8 +499,9 @@ class Ring:
         sender = frame.node
         if isinstance(message, _VIEW_MESSAGES):
             self.views.on_view_message(sender, frame.boot, message, now)
-        # Otherwise a node could lead followers that are not in its view, and fence them as lost. A
-        # message from an earlier boot could acknowledge entries that the current boot lacks.
+        # Accept all other messages only from members, in the boot that is in the view. Otherwise a
+        # node could lead followers that are not in its view, and fence them as lost. A message from
+        # an earlier boot could acknowledge entries that the current boot lacks.
         elif self.views.members.get(sender) != frame.boot:
             self.dropped += 1
         elif isinstance(message, _ORDER_MESSAGES):
@@ -553,9 +555,9 @@ class Ring:
         election.
         """
         has_exposed_key = unexposed(self.log.voters.newest, self._psks) != self._psks
-        if caller.node not in self.unknown_callers and not (
-            has_exposed_key and self.unknown_callers
-        ):
+        is_new = caller.node not in self.unknown_callers
+        has_used_its_delay = has_exposed_key and bool(self.unknown_callers)
+        if is_new and not has_used_its_delay:
             self.log.delay_elections(now.ms + UNKNOWN_NODE_WAIT_MS)
         self.unknown_callers[caller.node] = Address(caller.host, caller.port)
 
@@ -639,8 +641,9 @@ class Ring:
 
     def _follow_timeout(self) -> None:
         new_keep_ms = keep_ms(self.log.timers)
-        # Promises under the former timeout still delay an election. If quorum ended before they do,
-        # the loss of the leader would stop all services.
+        # When the timeout is shortened, keep the quorum that was already granted. Promises under
+        # the former timeout still delay an election, and if quorum ended before they do, the loss
+        # of the leader would stop all services.
         if new_keep_ms < self._keep_ms:
             self._granted_until_ms = self._quorum_until_ms or 0
         self._keep_ms = new_keep_ms
@@ -671,16 +674,19 @@ class Ring:
         self._quorum_inputs = inputs
 
         count = tally(voters, log.with_witness(self.views.members))
-        # Only the leader needs to reach the witness, and it resigns if it does not. A follower that
-        # counted by its own link would act as a local DC, and stop what the leader starts.
+
+        # A follower of a confirmed leader counts the witness even if it cannot reach it. Only the
+        # leader needs to, and it resigns if it does not. A follower that counted by its own link
+        # would act as a local DC, and stop what the leader starts.
         if not count.quorate and has_confirmed_leader and voters.has_witness:
             with_witness = tally(voters, {*self.views.members, WITNESS})
             count = with_witness if with_witness.quorate else count
 
         quorate = count.quorate
         reason = count.reason
-        # The view may be outdated, as after a pause of this machine. The others may have taken over
-        # its services by now.
+
+        # Votes alone are not enough; a leader must have been confirmed recently. The view may be
+        # outdated, as after a pause of this machine, and the others may have taken over by now.
         if quorate and not confirmed:
             quorate = False
             reason = "no leader has been confirmed"

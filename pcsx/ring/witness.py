@@ -143,6 +143,8 @@ class Witness:
             self._compare_from_ms = now_ms
         candidates[sender] = _Candidate((message.last_term, message.last_index), now_ms)
         self._candidates = candidates
+
+        # Collect candidates for `COMPARE_MS`. Then only the best log, or the lowest id, may go on.
         remaining_ms = self._compare_from_ms + COMPARE_MS - now_ms
         if remaining_ms > 0:
             return remaining_ms
@@ -169,7 +171,7 @@ class Witness:
 
     def _on_app(self, sender: int, boot: int, message: App, now_ms: int) -> AppResp:
         state = self.state
-        # A deposed leader would renew its lease.
+        # Refuse a deposed leader, which would otherwise renew its lease.
         if message.term < state.term:
             return AppResp(state.term, False, 0, message.round, 0, now_ms)
         if message.term > state.term:

@@ -94,7 +94,10 @@ class AwaitedNodes:
         if not declarations.duplicable or (state.quorum.quorate and not state.is_unseen(node.id)):
             return None
         wait_ms = REJOIN_MS if state.reaches(node.id) is Reach.UP else state.config.timers.down_ms
-        return self._dc_since_ms + wait_ms, f"waiting for {node.name}, which has not come online yet"
+        return (
+            self._dc_since_ms + wait_ms,
+            f"waiting for {node.name}, which has not come online yet",
+        )
 
     def _wait_for_absent(self, node: RingNode) -> tuple[int, str] | None:
         """Return the wait for a node that is not a working member, by what is known about it."""

@@ -159,4 +159,5 @@ class Decisions:
         return [WriteDecision(decision.number, decision.head(), body, tuple(evicted))]
 
     def _size(self) -> int:
+        """Return the size without the oldest decision, so that the only one is never evicted."""
         return sum(len(decision.read) + len(decision.transition) for decision in self.kept[1:])

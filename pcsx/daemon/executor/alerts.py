@@ -154,11 +154,9 @@ class Alerts:
     def step(self, event: ChildExited) -> list[AlertEffect]:
         """Handle the exit of an alert agent, and start the next."""
         config = self._running.pop(event.child, None)
-        return (
-            []
-            if config is None
-            else [*self.ended(config, event.exit), *self._start_queued(config.key)]
-        )
+        if config is None:
+            return []
+        return [*self.ended(config, event.exit), *self._start_queued(config.key)]
 
     def ended(self, config: AlertRecipient, exit: Exit) -> list[Note]:
         """Record whether a call for the recipient *config* has failed."""

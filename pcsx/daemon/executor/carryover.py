@@ -62,7 +62,8 @@ class Carryover:
         if saved is None or saved.cluster != cluster:
             return ()
         age_ms = now.ms - saved.at_ms
-        # A run in between, such as one of an older release, may have changed any attribute.
+        # Use only what the directly preceding run has saved. A run in between, such as one of an
+        # older release, may have changed any attribute.
         if saved.run != run - 1:
             return ()
         self.origin = saved.origin or run - 1
@@ -75,13 +76,16 @@ class Carryover:
         """Return those of the *saved* attributes that are still valid after *age_ms*."""
         attributes = dict(saved)
         for name in list(attributes):
-            # A drained node can be cut off from its storage without its daemon ever hearing of it.
+            # Drop the record of unfencing. A drained node can be cut off from its storage without
+            # its daemon ever hearing of it.
             if self._is_origin_drained and kind_of(name) is TransientKind.UNFENCING:
                 del attributes[name]
-            # A replica may have fallen behind meanwhile, and its old score could get it promoted.
+            # Set an old promotion score aside. A replica may have fallen behind meanwhile, and
+            # that score could get it promoted.
             elif age_ms > FRESH_MS and placed(name)[1].startswith(_SCORE_PREFIX):
                 self._stale_scores[name] = attributes.pop(name)
-            # Agents compare private attributes, such as positions in a log, to elect a primary.
+            # Drop old private attributes. Agents compare them, such as positions in a log, to
+            # elect a primary.
             elif age_ms > FRESH_MS and name.startswith(PRIVATE) and name != UNCOMMITTED_TICKETS:
                 del attributes[name]
         self._inherited = set(attributes)

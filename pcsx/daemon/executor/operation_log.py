@@ -141,7 +141,10 @@ class OperationLog:
 def percentile(durations_ms: deque[int], percent: int) -> int:
     """Return the run time that *percent* of the runs did not exceed."""
     ordered = sorted(durations_ms)
-    return ordered[min(len(ordered) - 1, len(ordered) * percent // 100)] if ordered else 0
+    if not ordered:
+        return 0
+    position = len(ordered) * percent // 100
+    return ordered[min(position, len(ordered) - 1)]
 
 
 def advised_ms(durations_ms: deque[int], timeout_ms: int, *, late: int) -> int:
@@ -150,7 +153,8 @@ def advised_ms(durations_ms: deque[int], timeout_ms: int, *, late: int) -> int:
     *late* counts the timeouts. After any, the result is at least twice *timeout_ms*; after only a
     few runs, it is at least *timeout_ms*.
     """
-    recommended_ms = max(ADVISED_MIN_MS, -(-percentile(durations_ms, 99) * 5 // 1000) * 1000)
+    recommended_s = -(-percentile(durations_ms, 99) * 5 // 1000)  # rounded up
+    recommended_ms = max(ADVISED_MIN_MS, recommended_s * 1000)
     if late:
         return max(recommended_ms, timeout_ms * 2)
     return recommended_ms if len(durations_ms) >= ENOUGH_RUNS else max(recommended_ms, timeout_ms)

@@ -579,7 +579,8 @@ class Member(MemberComponents):
         def edit(config: RingConfig) -> RingConfig:
             changed = without_leaver(config, node, boot)
             staying = self.ring.log.filter_able_voters(self.cluster_state.members) - {node}
-            # Without quorum among those that stay, the change could never be committed.
+            # Make the change only if the nodes that stay are a quorum, or it could never be
+            # committed.
             return changed if Voters(changed).have_quorum(staying) else config
 
         def on_proposed(answer: port.Proposed, later: Now) -> list[Effect]:

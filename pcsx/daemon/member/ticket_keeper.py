@@ -102,11 +102,11 @@ class TicketKeeper(MemberPart):
     def publish(self, changes: Iterable[UncommittedChange], now: Now) -> list[Effect]:
         """Add *changes* to this member's, and drop those that are committed or outdated."""
         committed = self._cluster_state.ledger.tickets
-        pending = [
-            change
-            for change in (*changes_in(self._local.attributes), *changes)
-            if change.applied(state := committed.get(change.ticket, {})) != state
-        ]
+        pending = []
+        for change in (*changes_in(self._local.attributes), *changes):
+            state = committed.get(change.ticket, {})
+            if change.applied(state) != state:
+                pending.append(change)
         return self._own_report.send({UNCOMMITTED_TICKETS: encode_changes(pending)}, now)
 
     def tick(self, now: Now) -> list[Effect]:
@@ -129,7 +129,7 @@ class TicketKeeper(MemberPart):
                 own.append(expiry(name, state))
                 effects.append(Note("cib", f"ticket {name} has expired", Priority.WARNING))
 
-        # Before the log has been replayed, any change looks outdated.
+        # Publish nothing before the log has been replayed, because any change would look outdated.
         if cluster_state.view is None:
             return effects
         return [*effects, *self.publish(own, now), *self._commit_next(now)]
@@ -137,7 +137,8 @@ class TicketKeeper(MemberPart):
     def _commit_next(self, now: Now) -> list[Effect]:
         """Propose the changes of one ticket, if this node is the leader."""
         cluster_state = self._cluster_state
-        # A member that has not been heard yet may have a renewal that outdates an expiry.
+        # Wait for all members' statuses. One that has not been heard yet may have a renewal that
+        # outdates an expiry.
         is_ready = (
             cluster_state.leading and cluster_state.quorum.quorate and cluster_state.all_heard
         )

@@ -228,6 +228,7 @@ def scan(data: bytes) -> Scan:
             return Scan(tuple(batches), offset, _classify_bad_body(data, offset, end, number))
 
         tail = data[end : end + len(_TAIL)]
+        # Each byte of the trailer must be right, or still zero after a torn write.
         if not all(byte in (0, expected) for byte, expected in zip(tail, _TAIL, strict=False)):
             return Scan(tuple(batches), offset, Damage.AMNESIAC)
         # A gap means that a batch in between was lost, and it may have been acknowledged.
@@ -239,7 +240,10 @@ def scan(data: bytes) -> Scan:
 
 
 def _last_batch_number(batches: Sequence[tuple[int, int, tuple[Record, ...]]]) -> int:
-    return batches[-1][0] if batches else 0
+    if not batches:
+        return 0
+    number, _, _ = batches[-1]
+    return number
 
 
 def _decode_head(data: bytes, offset: int) -> tuple[int, int, int, int] | None:
@@ -334,8 +338,13 @@ def replay(segments: Sequence[bytes], *, slot: Slot | None, snapshot: tuple[int,
         if segment.damage is not Damage.CLEAN:
             # Only the last segment can end in an interrupted write.
             damage = segment.damage if is_last else Damage.AMNESIAC
-        if segment.batches and batch and segment.batches[0][0] != batch + 1:
-            damage = Damage.AMNESIAC
+
+        # The batch numbers must continue from one segment to the next.
+        if segment.batches and batch:
+            first_number, _, _ = segment.batches[0]
+            if first_number != batch + 1:
+                damage = Damage.AMNESIAC
+
         for number, after_slot, batch_records in segment.batches:
             batch = number
             newest_slot_number = max(newest_slot_number, after_slot)
@@ -343,7 +352,8 @@ def replay(segments: Sequence[bytes], *, slot: Slot | None, snapshot: tuple[int,
         if damage is Damage.AMNESIAC:
             break
 
-    # An outdated hard state could repeat a vote, and a shortened log could lack commits.
+    # Each slot and batch names the newest of the other kind, which must still exist. An outdated
+    # hard state could repeat a vote, and a shortened log could lack commits.
     if slot is None or slot.number < newest_slot_number or batch < slot.batch:
         damage = Damage.AMNESIAC
 
@@ -375,6 +385,7 @@ def _rebuild_entries(records: Iterable[Record], index: int, term: int) -> list[L
 
         last = entries[-1].index if entries else None
         if last is not None and record.index != last + 1:
+            # Only a forward gap that the snapshot covers is allowed.
             if record.index <= last or record.index > index + 1:
                 return None
             entries.clear()  # a snapshot was installed in between

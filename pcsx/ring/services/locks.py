@@ -231,6 +231,8 @@ class Locks:
                 effects.append(Free(name, holder, True))
                 lock.holder = None
             lock.waiting = [process for process in lock.waiting if process.node != sender]
+
+        # Record the reported holders, and then queue the sender's requests again.
         for holding in (*locks, *others):
             if holding.epoch and (holding.process.node == sender or holding in others):
                 self._record_holder(holding)

@@ -135,8 +135,11 @@ def is_sent(data: bytes) -> bool:
 
 def group_of(data: bytes) -> str | None:
     """Return the group of an encoded `Sent`, or None for another message."""
+    if data[:1] != SENT_MARK:
+        return None
     start = SENT_HEAD.size
-    return data[start : start + data[start - 1]].decode() if data[:1] == SENT_MARK else None
+    length = data[start - 1]  # the last field of the head
+    return data[start : start + length].decode()
 
 
 class ServiceCodec(Codec[Any]):

@@ -57,9 +57,9 @@ def entry_error(key: str, kind: str, value: str) -> str:
         return f"the value is too long ({len(value)} characters; the limit is {VALUE_MAX})"
     if not key.removeprefix(SHARED):
         return f"{key} is only a prefix; add a name after it"
-    return (
-        "" if _is_valid_value(StoredType(kind), value) else f"{value!r:.40} is not a valid {kind}"
-    )
+    if not _is_valid_value(StoredType(kind), value):
+        return f"{value!r:.40} is not a valid {kind}"
+    return ""
 
 
 def _is_valid_value(kind: StoredType, value: str) -> bool:

@@ -130,7 +130,8 @@ class P256KeyPair(KeyPair):
     @classmethod
     def generate(cls, entropy: Callable[[int], bytes]) -> P256KeyPair:
         """Return a new key pair."""
-        # Reducing a candidate modulo the order instead would make some keys more likely.
+        # Draw until a candidate is in range. Reducing it modulo the order instead would make some
+        # keys more likely.
         while not 0 < int.from_bytes(candidate := entropy(KEY_BYTES), "big") < _P256_ORDER:
             pass
         return cls(candidate)
@@ -138,16 +139,16 @@ class P256KeyPair(KeyPair):
     @classmethod
     def derive_static(cls, identity: bytes) -> P256KeyPair:
         """Return a key pair with an even y, whose scalar reveals nothing of *identity*."""
-        # *identity* is also the X25519 private key. Used as the scalar here, a break of one curve
-        # would reveal the key on the other.
+        # Derive the scalar with a MAC, because *identity* is also the X25519 private key. Used as
+        # the scalar here, a break of one curve would reveal the key on the other.
         attempts = count()
         pair = cls.generate(
             lambda size: compute_mac(
                 cls.suite, identity, next(attempts).to_bytes(4, "big"), size, b"pcsx-ec"
             )
         )
-        # Peers reconstruct the point from x and an even y. With an odd y they would hash another
-        # point into the handshake than this machine does.
+        # If y is odd, negate the scalar, which keeps x and makes y even. Peers reconstruct the
+        # point from x and an even y, and would otherwise hash another point into the handshake.
         if pair.public[-1] & 1:
             return cls((_P256_ORDER - pair._scalar).to_bytes(KEY_BYTES, "big"))
         return pair

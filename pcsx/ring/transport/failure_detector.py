@@ -209,7 +209,9 @@ class Detector:
     def record_brain_age(self, health: PeerHealth, age_ms: int, now_ms: int) -> list[ToBrain]:
         """Update the peer's state from how long its brain has been unresponsive."""
         health.brain_age_ms = age_ms
-        # After a pause of the whole machine, the first heartbeat reports a brain of that age.
+
+        # The brain counts as failed only after more than *down*, because after a pause of the whole
+        # machine, the first heartbeat reports a brain as old as the pause.
         if age_ms > max(BRAIN_FAILED_MS, self.timers.down_ms + BRAIN_SLOW_MS):
             reach = Reach.DOWN
             why = ReachReason.BRAIN
@@ -308,7 +310,7 @@ class Detector:
             if not health.recently_heard & own_bit:
                 return False
             hears |= 1 << node
-        self.recently_heard = hears >> 1
+        self.recently_heard = hears >> 1  # a row has node 1 in bit 1, this mask in bit 0
         return hears == self.row.hears and not self.row.doubtful
 
     def _update_self_doubt(self, now_ms: int, late_ms: int) -> None:
@@ -339,11 +341,15 @@ class Detector:
         for health in self.health_of.values():
             if health.recently_heard_ms >= since_ms and health.reach is Reach.UP:
                 reachable_count += 1
-                deaf_count += not health.recently_heard & own_bit
+                if not health.recently_heard & own_bit:
+                    deaf_count += 1
         return deaf_count > 1 and 2 * deaf_count > reachable_count
 
     def _find_suspects(self, now_ms: int) -> None:
-        """Mark peers that have been silent for too long as suspect; update `recently_heard`."""
+        """Mark peers that have been silent for too long as suspect; update `recently_heard`.
+
+        The state changes are left in `_suspected`, and `_find_down` returns them with its own.
+        """
         recent_since_ms = now_ms - self.recent_within_ms
         recently_heard = 0
         self._suspected: list[ToBrain] = []

@@ -158,6 +158,8 @@ class Token:
         except binascii.Error:
             raise ValueError("it contains invalid characters") from None
 
+        # The layout is a version byte, then cluster, issuer and secret with 16 bytes each (49 bytes
+        # so far), the hints, and a checksum of 4 bytes.
         data = decoded[:-4]
         checksum = decoded[-4:]
         if len(data) < 49:

@@ -106,7 +106,7 @@ class Handshakes:
                 self.call(association, now_ms, out)
             return
 
-        association.psk_of(event.data)
+        association.psk_of(event.data)  # raises `Dropped` unless the sender has the cluster key
         addresses = association.peer.addresses
         if event.link >= len(addresses):
             raise Dropped("link")

@@ -120,6 +120,7 @@ class Heart:
             out += self._watchdog.on_armed(event, now_ms)
         elif isinstance(event, Pressure) and ring is not None:
             ring.detector.record_pressure(event.percent)
+
         ring = self.ring
         if self._reported_sessions is not None and (
             ring is None or ring.notices_changed or event.__class__ is Tick
@@ -234,7 +235,8 @@ class Heart:
         previous = self.ring
         last_row_seq = 0
         if previous is not None and previous.detector.boot == local.boot:
-            # After force-new the boot continues, and peers would ignore lower row numbers.
+            # Continue the row numbers. After force-new the boot is the same, and peers would ignore
+            # lower ones.
             last_row_seq = previous.detector.row.seq
         return RingHeart(
             config,

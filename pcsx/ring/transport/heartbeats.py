@@ -66,6 +66,8 @@ class Heartbeats:
         detector = self._state.detector
         beat_ms = detector.timers.beat_ms
         self._was_calm = self._is_calm()
+
+        # Keep to the schedule after a short delay, but restart it after a missed heartbeat.
         self._last_due_ms = now_ms - (late_ms if late_ms < beat_ms else 0)
         self.due_ms = self._last_due_ms + (detector.calm_ms if self._was_calm else beat_ms)
 

@@ -152,6 +152,9 @@ class Link:
             self.beats_received += 1
         if number > self.number:
             self.beats_expected += number - self.number if self.number else 1
+
+            # Each missed heartbeat moves the average 1/32 of the way to 100 %, and the one that has
+            # arrived moves it 1/32 of the way to 0.
             loss = self.loss
             if self.number and number != self.number + 1:
                 for _ in range(min(number - self.number - 1, 64)):
@@ -162,6 +165,7 @@ class Link:
             self.echo_at_ms = now_ms
         self.reaches = reaches
 
+        # The round-trip time excludes how long the peer held the echo. A sample has the weight 1/8.
         if echo_ms:
             rtt_ms8 = (now_ms - echo_ms - held_ms) << 3
             if 0 <= rtt_ms8 < 1 << 20:

@@ -278,6 +278,8 @@ class Handshake:
         if token == "psk":
             self._state.mix_key_and_hash(self._psk)
             return
+
+        # A token such as `es` names the initiator's key first, and then the responder's.
         own, theirs = (token[0], token[1]) if self._initiator else (token[1], token[0])
         self._state.mix_key(self._own[own].exchange(self._theirs[theirs]))
 

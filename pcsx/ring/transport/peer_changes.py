@@ -55,7 +55,8 @@ class PeerChanges:
                 peer = self._update(node, own_node)
                 self._reject_fenced_boot(peer, now_ms, out)
                 self._reject_incompatible_version(peer, now_ms, out)
-                # Otherwise a peer could stay in the old suite after the change is complete.
+                # End the sessions in a retired cipher suite, or a peer could stay in it after the
+                # change is complete.
                 if peer.association.drop_retired_suite():
                     state.notices_changed = True
                 if rekey or peer.association.uses_stale_key:
@@ -63,7 +64,7 @@ class PeerChanges:
 
         # A removed peer has only its old keys. Drop it once their cipher suite is retired.
         for id, association in list(state.removed_peers.items()):
-            if not set(association.local.suites) <= set(local.suites):
+            if not set(association.local.suites).issubset(local.suites):
                 del state.removed_peers[id]
         for removed_id in sorted(set(state.peers) - {node.id for node in config.nodes}):
             self._remove(state.peers.pop(removed_id), now_ms, out, notify=not behind)
@@ -81,9 +82,11 @@ class PeerChanges:
         paths = PeerLinks(node.addresses[:link_count], priorities)
 
         peer = state.peers.get(node.id)
-        # Compare our own secret, because the configuration may not have its latest key yet.
+
+        # Start a new association if this node's secret has changed, or the peer has none of its
+        # former keys. The secret is compared because the configuration may not have its latest key
+        # yet. During a change of the cipher suite a node keeps one of its keys, and so its session.
         identity = state.local.identity
-        # During a change of the cipher suite a node keeps one of its keys, and so its session.
         if (
             peer is None
             or not any(map(node.has_key, peer.node.keys))
@@ -135,9 +138,11 @@ class PeerChanges:
         offer = peer.association.offer
         if offer is None or peer.association.current is None or offer.boot != peer.health.boot:
             return
-        if reason := speaks(local.features, local.level) and level_mismatch(
-            offer.features, local.level
-        ):
+
+        # Only a node that supports the level itself may refuse others for it.
+        if not speaks(local.features, local.level):
+            return
+        if reason := level_mismatch(offer.features, local.level):
             self._state.send_control(peer, Refusal("VERSION", reason), now_ms, out)
             peer.association.close()
 

@@ -133,7 +133,8 @@ class SealedChannel:
     def open(self, data: bytes, counter: int) -> bytes:
         """Return the contents of the packet *data*, whose header has *counter*."""
         age = self.highest_received - counter
-        # Without this check, an attacker could replay recorded packets.
+        # Drop a packet that was seen before or is too old to tell, or an attacker could replay
+        # recorded packets. Bit n of the mask stands for the counter `highest_received - n`.
         if age >= 0 and (age >= WINDOW or self._mask >> age & 1):
             raise Dropped("old" if age >= WINDOW else "replay")
         head = data[:HEADER_SIZE]
@@ -142,6 +143,7 @@ class SealedChannel:
         except InvalidTag:
             raise Dropped("seal") from None
         if age < 0:
+            # This is the newest packet, so slide the window forward.
             self._mask = (self._mask << min(-age, WINDOW) | 1) & _WINDOW_MASK
             self.highest_received = counter
         else:

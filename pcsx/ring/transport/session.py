@@ -309,7 +309,10 @@ class Association:
     # --- scheduling -------------------------------------------------------------------------------
 
     def needs_handshake(self, now_ms: int, *, silent: bool) -> bool:
-        """Return whether to start or request a handshake now. *silent* peers always need one."""
+        """Return whether to start or request a handshake now. *silent* peers always need one.
+
+        This also records in `_is_urgent` whether that handshake may use any cipher suite.
+        """
         # A machine that supports none of the cluster's suites has no usable key.
         if now_ms < self._next_try_ms or not self.local.suites:
             return False
@@ -319,9 +322,12 @@ class Association:
             return True
         if not self.is_initiator:
             return False
+
+        # The random session id adds jitter, so that the sessions are not all rekeyed at once.
         age_ms = now_ms - channel.created_ms
         if age_ms > REKEY_MS + channel.mine % OVERLAP_MS or channel.packet_count > REKEY_PACKETS:
             return True
+
         self._is_urgent = False
         return self._must_renew or channel.suite is not self.local.suites[0]
 
@@ -434,7 +440,8 @@ class Association:
         psk = self._handshake_psk
         # During a rotation of this node's key, the peer may know any of them, so try each in turn.
         key_pairs = local.key_pairs
-        # Otherwise one lost packet would replace a working session by one in the outgoing suite.
+        # A handshake that is not urgent uses only the active suite. Otherwise one lost packet would
+        # replace a working session by one in the outgoing suite.
         if not self._is_urgent:
             key_pairs = [pair for pair in key_pairs if pair.suite is local.suites[0]]
         key_pair = key_pairs[max(0, self._tries - 1) % len(key_pairs)]
@@ -516,7 +523,11 @@ class Association:
 
         _, _, counter = _INIT.unpack_from(data, HEADER_SIZE)
         is_newer = (counter, header.counter) > self._highest_handshake
-        if not is_newer and counter == self._highest_handshake[0]:
+
+        # An old handshake of the newest boot is a replay. One of an earlier boot is read, so that
+        # it can be refused.
+        highest_boot, _ = self._highest_handshake
+        if not is_newer and counter == highest_boot:
             raise Dropped("replay")
         if not is_newer and not self._may_refuse(now_ms):
             raise Dropped("refused")
@@ -692,7 +703,7 @@ class Association:
             return _lineage_refusal(self.local.lineage, lineage)
 
         # `over` is the last boot that was fenced. Its services may be running elsewhere by now.
-        if 0 < boot.counter == self.peer.over:
+        if boot.counter > 0 and boot.counter == self.peer.over:
             return Refusal(
                 "FENCED",
                 f"node {self.peer.id} (daemon run ID {boot.counter}) was declared down and must "
@@ -722,13 +733,16 @@ class Association:
         is too old accepts no handshakes, and one that is too new may have missed a level change.
         """
         local = self.local
-        if local.level > local.features[1]:
+        own_lowest, own_highest = local.features
+        if local.level > own_highest:
             raise Dropped("version")
-        if local.level < local.features[0]:
-            if features[0] > local.features[1]:
+
+        if local.level < own_lowest:
+            peer_lowest, _ = features
+            if peer_lowest > own_highest:
                 raise Dropped("version")
-            # An older peer refuses this node's offer. If this node refused the peer instead, one
-            # wrongly upgraded node would stop a whole cluster.
+            # Leave it to an older peer to refuse this node's offer. If this node refused the peer
+            # instead, one wrongly upgraded node would stop a whole cluster.
             return None
         reason = level_mismatch(features, local.level)
         return Refusal("VERSION", reason) if reason else None
@@ -811,7 +825,8 @@ def _cookie_cipher(
     key = compute_mac(suite, psk, b"pcsx cookie" + issuer_key)
     if suite is CipherSuite.DEFAULT:
         return ChaCha20Poly1305(key)
-    # AES-GCM allows 2^32 random nonces under one key, and a long flood could exceed that.
+    # Derive a key for each nonce. AES-GCM allows only 2^32 random nonces under one key, and a long
+    # flood could exceed that.
     return AESGCM(compute_mac(suite, key, nonce))
 
 

@@ -159,7 +159,8 @@ class WatchdogFeeder:
         return now_ms - brain_heard_ms > self._part_of_timeout(BRAIN_SILENCE)
 
     def _begin_call(self, now_ms: int) -> list[HeartEffect]:
-        # Feeds that queued up behind a blocked one would restart the timer after feeding has ended.
+        # Make one call at a time. Feeds that queued up behind a blocked one would restart the timer
+        # after feeding has ended.
         if self._call_began_ms is not None:
             return []
 
@@ -186,6 +187,7 @@ class WatchdogFeeder:
     def _is_call_overdue(self, now_ms: int) -> bool:
         if self._call_began_ms is None or self._command.watch is Watch.DISARM:
             return False
+        # A device that is not armed yet has no timeout, and the call is then its arming.
         limit_ms = self._part_of_timeout(SLOWEST_FEED) or SLOWEST_ARMING_MS
         return now_ms - self._call_began_ms > limit_ms
 
@@ -207,6 +209,7 @@ class WatchdogFeeder:
 
     @property
     def _interval_ms(self) -> int:
+        """The time between feeds, or between attempts to arm a device that is not armed."""
         return min(self._part_of_timeout(FEED_INTERVAL), FEED_INTERVAL_MS_MAX) or ARM_RETRY_MS
 
     def _part_of_timeout(self, fraction: float) -> int:

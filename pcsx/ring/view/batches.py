@@ -129,13 +129,18 @@ class Batches:
                 is_full = True
             if member.node not in self._waiting_nodes:
                 continue
-            if not (only_group_messages and member.is_answered and now_ms < member.expected_ms):
+
+            # Hold group messages for a busy member until its next message, which is expected soon.
+            if only_group_messages and member.is_answered and now_ms < member.expected_ms:
+                if member.held_until_ms is None:
+                    member.held_until_ms = member.expected_ms
+            else:
                 ready.append(member)
-            elif member.held_until_ms is None:
-                member.held_until_ms = member.expected_ms
 
         if is_full:
             return self._flush(self._members, now_ms)
+
+        # Under load, or if no other node awaits the order, keep a minimum gap between batches.
         send_at_ms = now_ms
         if ready and (self._was_large or not self._awaited_count):
             is_local = only_group_messages and not self._awaited_count and count > 1
@@ -154,6 +159,7 @@ class Batches:
         late = []
         for member in self._members:
             if member.held_until_ms is not None and member.held_until_ms <= now_ms:
+                # The expected message has not come, so suspend holding, for longer each time.
                 member.expected_ms = 0
                 member.no_hold_until_ms = now_ms + member.no_hold_ms
                 member.no_hold_ms = min(4 * member.no_hold_ms, NO_HOLD_MAX_MS)
@@ -188,6 +194,8 @@ class Batches:
         self._batch_count = self._awaited_count = 0
         self._waiting_nodes.clear()
 
+        # The next deadline is the earliest end of a hold, or the time for the members without
+        # readers that are still behind.
         due_ms = unread_ms = None
         for member in self._members:
             if (until_ms := member.held_until_ms) is None:

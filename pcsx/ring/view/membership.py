@@ -370,7 +370,9 @@ class Views:
     def _gather(self, reason: str, now: Now, settle_ms: int = 0) -> None:
         if not self.is_gathering:
             self._forming_since_ms = now.ms
-        self._failed_attempts += isinstance(self._state, Committing)
+        if isinstance(self._state, Committing):
+            self._failed_attempts += 1  # the view that was on offer is given up
+
         self._state = Gathering(
             since_ms=now.ms,
             settle_ms=now.ms + settle_ms,
@@ -402,7 +404,8 @@ class Views:
         proposed = self.peers.group(now, now.ms - self._forming_since_ms)
         self.proposed = proposed
         if proposed != state.proposed:
-            # A few ms later, so that one JOIN answers several.
+            # Send the new proposal soon, but wait 1 ms for each proposed node since the last JOIN,
+            # so that one JOIN answers several.
             state.join_due_ms = min(state.join_due_ms, state.sent_ms + len(proposed))
             state.proposed = proposed
             state.repeats = 0
@@ -416,13 +419,16 @@ class Views:
             for node in proposed
         )
         if agreed and not state.agreed:
+            # The coordinator may wait until `settle_ms`, so its time to offer counts from then.
             state.timeout_at_ms = max(
                 state.timeout_at_ms, state.settle_ms + self._response_timeout_ms
             )
         state.agreed = agreed
 
+        # The node with the lowest id offers the view, at once if nobody else can turn up.
+        is_coordinator = agreed and proposed[0] == self._me
         includes_all_nodes = len(proposed) == len(self.peers.config.nodes)
-        if agreed and proposed[0] == self._me and (includes_all_nodes or now.ms >= state.settle_ms):
+        if is_coordinator and (includes_all_nodes or now.ms >= state.settle_ms):
             self._commit(proposed, now)
 
     def _send_join(self, state: Gathering, now: Now) -> None:
@@ -456,7 +462,9 @@ class Views:
         is_member = self.members.get(sender) == boot
         if is_member and self.view is not None and join.epoch < self.view.id.epoch:
             return  # sent before the view that both are in
-        # If the sender excludes this node, a new view would change nothing.
+
+        # Stay in the view if an outside sender excludes this node, or a member has recently refused
+        # the sender. A new view would change nothing.
         refused = self._me in join.silent or self.peers.is_invited_later(sender, now)
         if refused and not is_member and isinstance(self._state, Operational):
             return
@@ -527,8 +535,8 @@ class Views:
         epochs = [self.peers.joins[node].epoch for node in nodes if node != self._me]
         epoch = 1 + max([self._out.hard.view_epoch, *epochs])
         if self._out.failed:
-            # The next boot continues from the stored epoch. If it repeated this view's id, recovery
-            # would mix up the messages of two views.
+            # Skip ahead, because this epoch cannot be stored. The next boot continues from the
+            # stored one, and if it repeated this view's id, recovery would mix up two views.
             epoch += epoch_jump(self._boot)
         view = View(ViewId(epoch, self._me), self.peers.with_boots(nodes))
         self._stop_in_old_view(view, now)
@@ -545,8 +553,9 @@ class Views:
         self._out.remember(view_epoch=view.id.epoch)
         self._stopped = True
         order = self.order
-        flush = Flush(view.id, NO_VIEW, 0, 0, ())
-        if order is not None:
+        if order is None:
+            flush = Flush(view.id, NO_VIEW, 0, 0, ())
+        else:
             flush = Flush(view.id, order.view.id, order.upto, order.stable, order.have())
         self._state = Committing(
             view, now.ms + self._response_timeout_ms, now.ms + self._timers.beat_ms, flush
@@ -575,9 +584,18 @@ class Views:
             if awaited and all(self._is_only_slow(node, now) for node in awaited):
                 state.due_ms = now.ms + self._response_timeout_ms
                 return
-            missing = [n for n in state.view.nodes if n not in state.flushes and n != self._me]
-            if state.view.id.coordinator == self._me and len(state.flushes) > 1:
-                self.peers.silent.update(n for n in missing if not self._is_only_slow(n, now))
+
+            # The coordinator blames the members that have not answered, but only if another has.
+            # `flushes` always contains its own.
+            missing = [
+                node for node in state.view.nodes if node not in state.flushes and node != self._me
+            ]
+            has_any_answer = len(state.flushes) > 1
+            if state.view.id.coordinator == self._me and has_any_answer:
+                self.peers.silent.update(
+                    node for node in missing if not self._is_only_slow(node, now)
+                )
+
             for node in state.view.nodes:
                 self.peers.joins.pop(node, None)
             self._gather("the new membership was not formed in time", now)
@@ -681,7 +699,7 @@ class Views:
             case Committing() as state if state.view.id == message.view and state.plan:
                 state.complete.add(sender)
                 self._report_complete()
-                if state.complete >= set(state.view.nodes):
+                if state.complete.issuperset(state.view.nodes):
                     self._send_install(state, now)
 
     # --- OPERATIONAL ------------------------------------------------------------------------------

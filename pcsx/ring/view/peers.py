@@ -123,16 +123,13 @@ class Peers:
         for row in rows:
             known = self.rows.get(row.node)
             if known is None or (known.boot, known.seq) < (row.boot, row.seq):
-                changed = (
-                    changed
-                    or known is None
-                    or (known.hears, known.doubtful, known.boot)
-                    != (
-                        row.hears,
-                        row.doubtful,
-                        row.boot,
-                    )
+                is_same = known is not None and (
+                    known.boot == row.boot
+                    and known.hears == row.hears
+                    and known.doubtful == row.doubtful
                 )
+                if not is_same:
+                    changed = True
                 self.rows[row.node] = row
         return changed
 
@@ -158,15 +155,20 @@ class Peers:
         """
         self._update_held_nodes(now)
         timers = self.config.timers
+
+        # The members to prefer: those of a majority view that has not lost the leader to another
+        # partition, unless they have restarted.
         is_kept = self._is_majority(self.inside) and self.leader in (0, *self.inside)
         members = tuple(id for id in self.inside if is_kept and not self._has_restarted(id))
         left_out = self._excluded_nodes(members if forming_for_ms < timers.down_ms else ())
         nodes = (self._me, *(node for node in self.reachable() if node not in left_out))
+
         cuts = self._confirmed_cuts(nodes, now)
         if not cuts:
             return tuple(sorted(nodes))
         if set(component(self._me, nodes, cuts)) == {self._me}:
             return (self._me,)
+
         preference_ms = timers.gather_ms if members == self.inside else timers.down_ms
         preferred = members if forming_for_ms < preference_ms else ()
         return group_of(self._me, nodes, cuts, weights(self.config), self.leader, preferred)
@@ -195,10 +197,13 @@ class Peers:
         """
         left_out = self.silent | self.held.keys()
         for node in sorted(self.joins.keys() & set(self.reachable())):
+            if node in left_out:
+                continue
+
             silent = self.joins[node].silent
-            if node not in left_out and self._me in silent:
+            if self._me in silent:
                 left_out.add(node)
-            elif node not in left_out:
+            else:
                 left_out.update(id for id in silent if node in members or id not in members)
         return left_out - {self._me}
 
@@ -220,7 +225,7 @@ class Peers:
         if not (self._is_majority(remaining) and self._is_majority(self.inside)):
             self.held = {}
         for node in sorted(self.held.keys() - previously_held.keys()):
-            seconds = -(-(self.held[node] - now.ms) // 1000)
+            seconds = -(-(self.held[node] - now.ms) // 1000)  # rounded up
             self._note(f"{self.name(node)} is {self.held_out[node]} (for {seconds} s)")
 
     def _confirmed_cuts(self, nodes: tuple[int, ...], now: Now) -> frozenset[tuple[int, int]]:
@@ -264,6 +269,7 @@ class Peers:
         cuts: list[tuple[int, int]] = []
         for listener in nodes:
             row = self.rows.get(listener)
+            # Skip a listener whose row has the bits of all other nodes.
             if row is None or not all_nodes_mask & ~row.hears & ~(1 << listener):
                 continue
             cuts += [
@@ -275,10 +281,10 @@ class Peers:
 
     def can_form(self, view: View) -> bool:
         """Return whether all members of *view* are heard, in the boots that it names."""
-        return view.members == self.with_boots(view.nodes) and set(view.nodes) <= {
-            self._me,
-            *(node for node in self.reachable() if node not in self.silent),
-        }
+        if view.members != self.with_boots(view.nodes):
+            return False
+        responsive = {self._me, *(node for node in self.reachable() if node not in self.silent)}
+        return responsive.issuperset(view.nodes)
 
     def end_holds(self, now: Now) -> bool:
         """Release the nodes whose hold has expired, and return whether there were any.
@@ -308,7 +314,8 @@ class Peers:
         for node in sorted(refused):
             wait_ms = INVITE_MS
             if node in previous:
-                wait_ms = min(INVITE_MS_MAX, 2 * previous[node][1])
+                _, previous_wait_ms = previous[node]
+                wait_ms = min(INVITE_MS_MAX, 2 * previous_wait_ms)
             self._invite_again[node] = (now.ms + wait_ms, wait_ms)
 
     def is_invited_later(self, node: int, now: Now) -> bool:
