@@ -135,6 +135,7 @@ def _running_zstd(file: IO[bytes], name: str) -> Iterator[IO[bytes]]:
         feeder.start()
         try:
             yield process.stdout
+            # The exit status counts only if the caller has read all of the output.
             has_failed = not process.stdout.read(1) and process.wait() != 0
         finally:
             # The caller may have read only a part, and goes on to read what follows *file*.

@@ -69,7 +69,9 @@ class ConfigureCommand(click.Group):
                 ctx.args.append(word)
                 continue
             needs_word = option.value == "yes" and "=" not in word and bool(rest)
-            run.take(split([word, rest.pop(0)] if needs_word else [word])[0])
+            option_words = [word, rest.pop(0)] if needs_word else [word]
+            given, _ = split(option_words)
+            run.take(given)
         return ctx.args
 
     def invoke(self, ctx: click.Context) -> None:

@@ -27,7 +27,7 @@ _EVENT_KINDS: Final = ("nodes", "fencing", "resources", "attributes")
 def read_tag(cursor: Cursor, _: FindAgent) -> Definition:
     """Return the tag that the line defines."""
     cursor.take()
-    if cursor.peek().endswith(":"):
+    if cursor.peek().endswith(":"):  # drop the optional colon after the id
         cursor.words = tuple(
             word[:-1] if n == cursor.position else word for n, word in enumerate(cursor.words)
         )

@@ -153,11 +153,8 @@ def cib_upgrade(run: Run, words: list[str]) -> None:
     Example:
         pcsx cluster cib-upgrade
     """
-    if (
-        not run.change(lambda cib: cib.edited(upgrade.upgrade_in_place))
-        and run.source.old_schema
-        and not run.flag("dry-run")
-    ):
+    has_changed = run.change(lambda cib: cib.edited(upgrade.upgrade_in_place))
+    if not has_changed and run.source.old_schema and not run.flag("dry-run"):
         run.source.commit(run.cib(), run.cib(), run.command)  # reading has already upgraded it
     run.done("Cluster CIB has been upgraded to latest version")
 

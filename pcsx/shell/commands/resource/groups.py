@@ -69,6 +69,8 @@ def add(run: Run, words: list[str]) -> None:
     if before or after or not set(ids) & set(members):
         run.change(lambda base: groups.add(base, group, ids, before=before, after=after))
         return
+
+    # With --idempotent, existing members keep their order unless --update is given.
     from pcsx.shell.change.idempotence import require_update
 
     ordered = with_order(run.cib(), group, [id for id in ids if id in members])

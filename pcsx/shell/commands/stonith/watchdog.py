@@ -168,4 +168,5 @@ def _describe_node(
         return finding.text, finding.hint
 
     why = ", because it is waiting for quorum" if is_waiting else ""
-    return f"{name} has not armed {device}{why}", advise_on_fault(name, fault) if fault else ""
+    hint = advise_on_fault(name, fault) if fault else ""
+    return f"{name} has not armed {device}{why}", hint
