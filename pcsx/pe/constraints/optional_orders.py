@@ -2,7 +2,7 @@
 
 That happens if they form a cycle, or if the first action is not in the transition. Pacemaker keeps
 such orders, and then never runs the actions. Orders within a group, clone or bundle are never
-dropped.
+dropped, and of the implicit ones, only that between a failed guest's probes and its connection.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from pcsx.cib.validation.loops import cyclic_components
+from pcsx.pe.actions.base import probes_of
 from pcsx.pe.actions.summary import BASE_TASK, original_task
 from pcsx.pe.flags import ORDERED, SERIALIZED
 from pcsx.pe.model import Action, Ordering, Resource, WorkingSet
@@ -48,13 +49,30 @@ def drop_blocking_optional_orders(work: WorkingSet, inputs: Inputs) -> Inputs:
     }
 
     tasks = {action.id: _resource_task_of(action) for action in work.actions}
-    unsatisfiable = {
+    dropped = {
         (first, then) for first, then in unsatisfiable if (tasks[first], tasks[then]) in optional
     }
+    dropped |= unsatisfiable.intersection(_remote_probes_before_resets(work))
     return {
-        then: tuple(first for first in firsts if (first, then) not in unsatisfiable)
+        then: tuple(first for first in firsts if (first, then) not in dropped)
         for then, firsts in inputs.items()
     }
+
+
+def _remote_probes_before_resets(work: WorkingSet) -> Iterator[tuple[int, int]]:
+    """Yield each probe of a failed guest's machine on a remote node, with its connection's stop.
+
+    The remote node is connected only after the guest has been fenced, which needs that stop. The
+    start of the machine still waits for the probe.
+    """
+    for node in work.nodes:
+        connection = node.connection
+        if connection is None or connection.launcher is None or not connection.launcher.failed:
+            continue
+        for probe in probes_of(connection.launcher):
+            if probe.node is not None and probe.node.is_remote:
+                stops = connection.actions_by_key.get(f"{connection.id}_stop_0", ())
+                yield from ((probe.id, stop.id) for stop in stops)
 
 
 def _is_optional(ordering: Ordering) -> bool:
