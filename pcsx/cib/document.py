@@ -176,8 +176,8 @@ class Cib:
 
     def section(self, tag: str) -> etree._Element | None:
         """Return the section *tag*, or None. Do not change it."""
-        overrides = any(place[0] == tag for place in self._overrides)
-        return (self.tree if overrides else self._base).find(_SECTION % tag)
+        has_overrides = any(place[0] == tag for place in self._overrides)
+        return (self.tree if has_overrides else self._base).find(_SECTION % tag)
 
     def holds(self, tag: str) -> bool:
         """Return whether the root has a child called *tag*."""
@@ -185,8 +185,8 @@ class Cib:
 
     def child(self, place: Place) -> SectionChild | None:
         """Return the first child at *place*, or None. Do not change it."""
-        if (overrides := self._overrides.get(place)) is not None:
-            return overrides
+        if (override := self._overrides.get(place)) is not None:
+            return override
         element = self._find_in_base(place)
         return None if element is None else SectionChild(element, canonical(element))
 
@@ -549,7 +549,9 @@ def show_comments(tree: etree._Element) -> None:
         for n, line in enumerate(lines):
             while "--" in line:
                 line = line.replace("--", "- -")
-            element.insert(n, etree.Comment(line + " " * line.endswith("-")))
+            # An XML comment must not contain `--`, or end with `-`.
+            padding = " " if line.endswith("-") else ""
+            element.insert(n, etree.Comment(line + padding))
 
 
 def _is_bad_text(error: ValueError) -> bool:

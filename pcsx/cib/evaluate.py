@@ -229,7 +229,7 @@ def _evaluate_rule(
         return False
     if (id := rule.id_ref) is not None:
         if id not in cache:
-            cache[id] = False
+            cache[id] = False  # the result of a reference from inside the rule itself
             referred = finder.find(Rule, id)
             if referred is not None and referred.id_ref is None:
                 cache[id] = _evaluate_rule(referred, context, finder, cache, depth)
@@ -390,9 +390,15 @@ def _date_holds(condition: DateExpression, context: RuleContext) -> bool:
         return False
 
     if operation == "gt":
-        return start is not None and _record_change_time(context, start, 1) and now > start
+        if start is None:
+            return False
+        _record_change_time(context, start, 1)
+        return now > start
     if operation == "lt":
-        return end is not None and _record_change_time(context, end, 0) and now < end
+        if end is None:
+            return False
+        _record_change_time(context, end, 0)
+        return now < end
     if operation != "in_range":
         return False
 
@@ -401,19 +407,19 @@ def _date_holds(condition: DateExpression, context: RuleContext) -> bool:
     if start is None and end is None:
         return False
     if start is not None and now < start:
-        return not _record_change_time(context, start, 0)
+        _record_change_time(context, start, 0)
+        return False
     if end is not None:
         _record_change_time(context, end, 1)
         return now <= end
     return True
 
 
-def _record_change_time(context: RuleContext, moment: datetime, plus_s: int) -> bool:
-    """Record that the result may change at *moment* plus *plus_s* seconds. Always return True."""
+def _record_change_time(context: RuleContext, moment: datetime, plus_s: int) -> None:
+    """Record that the result may change at *moment* plus *plus_s* seconds."""
     change_time = int(moment.timestamp()) + plus_s
     if change_time > context.now.timestamp():
         context.turns.append(change_time)
-    return True
 
 
 def in_spec(spec: DateSpec, now: datetime) -> bool:
@@ -435,12 +441,17 @@ def in_spec(spec: DateSpec, now: datetime) -> bool:
 
 
 def _in_range(text: str, value: int) -> bool:
+    """Return whether *value* is in *text*: `5`, `5-9`, `5-` or `-9`."""
     match = re.fullmatch(r"\s*(\d{0,20})\s*(-?)\s*(\d{0,20})\s*", text)
-    if match is None or not (match[1] or match[3]):
+    if match is None:
         return False
-    if not match[2]:
-        return value == int(match[1])
-    return (not match[1] or int(match[1]) <= value) and (not match[3] or value <= int(match[3]))
+
+    low, dash, high = match.groups()
+    if not (low or high):
+        return False
+    if not dash:
+        return value == int(low)
+    return (not low or int(low) <= value) and (not high or value <= int(high))
 
 
 # --- Blocks of pairs --------------------------------------------------------------------------

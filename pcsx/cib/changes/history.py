@@ -179,8 +179,9 @@ class ChangeHistory:
         by_command: dict[tuple[str, str], list[Record]] = {}
         for record in self._records:
             key = _command_key(record)
-            by_command[key] = by_command.pop(key, [])
-            by_command[key].append(record)
+            records = by_command.pop(key, [])  # inserting it again moves the command to the end
+            records.append(record)
+            by_command[key] = records
         return list(by_command.values())
 
     def of_command(self, record: Record) -> list[Record]:
@@ -230,6 +231,7 @@ class ChangeHistory:
         for record in self._records:
             action, name = record.turns
             target = by_name.get(name)
+            # An undo or redo counts as made by the author of its target.
             if not (target or record).is_by_person:
                 continue
 
@@ -318,4 +320,4 @@ def _command_key(record: Record) -> tuple[str, str]:
     which is a single change.
     """
     line = record.command_line
-    return record.change.client_id, record.name if _CONFIGURE in line else line
+    return record.change.client_id, (record.name if _CONFIGURE in line else line)

@@ -88,11 +88,13 @@ class UpdateWriter:
 def _node_parts(old: NodeStateRecord | None, new: NodeStateRecord) -> Iterator[NodeChanged]:
     without_histories = replace(new, resources=())
     previous: dict[str, ResourceHistory] = {}
+    is_same_state = False
     if old is not None:
         is_same_state = replace(old, resources=()) == without_histories
         if is_same_state and old.resources is new.resources:
             return
         previous = {history.id: history for history in old.resources}
+
     known = {history.id for history in new.resources}
     deleted = tuple(id for id in previous if id not in known)
     changed = [
@@ -100,7 +102,8 @@ def _node_parts(old: NodeStateRecord | None, new: NodeStateRecord) -> Iterator[N
         for history in new.resources
         if (before := previous.get(history.id)) is not history and before != history
     ]
-    if old is None or not is_same_state or deleted or changed:
+
+    if not is_same_state or deleted or changed:
         yield NodeChanged(without_histories, deleted_ids=deleted)
     for begin in range(0, len(changed), PIECE):
         yield NodeChanged(without_histories, tuple(changed[begin : begin + PIECE]))
@@ -174,7 +177,7 @@ class CibMirror:
         else:
             transient = fresh.find("transient_attributes")
             assert transient is not None
-            state[0] = transient
+            state[0] = transient  # the transient attributes are the first child
 
         needs_sorting = False
         for deleted_id in part.deleted_ids:

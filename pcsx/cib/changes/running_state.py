@@ -203,11 +203,15 @@ def with_records_of(cib: Cib, current: Cib, agent_names: AgentNames = tuple) -> 
     saved = _values(cib)
     live = _values(current)
     records = _find_records(cib, current, cache(agent_names))
+
+    # The owner "" stands for a record that belongs to no known resource.
     known = {"", *RecordOwners(current.tree).resources, *(records.get(key) for key in live)}
+
     # For a resource that is new to this cluster, the saved records are all that is known of its
     # data. Without them, its agent would start over with whichever server it finds first.
     adopted = sorted(set(records.values()) - known)
     keys = {key for key, owner in records.items() if owner in known}
+
     # Even equal values are put back, since a new id would conflict with the agent's next write.
     result = edited(cib, lambda conf: _transplant(conf, current, keys))
     kept = sorted(key for key in keys if key in saved and saved[key] != live.get(key))
@@ -272,11 +276,13 @@ def _transplant(conf: Element, current: Cib, keys: Collection[RecordKey]) -> Non
         if key in keys:
             blocks.append(_set_of(pair))
             remove(pair)
+
     for key, pair in _pairs(current.tree):
         if key in keys and (target := _counterpart(conf, key.node, _set_of(pair))) is not None:
             copy = deepcopy(pair)
             copy.set("id", free_id(conf, pair.get("id", "")))
             target.insert(_set_of(pair).index(pair), copy)
+
     live_ids = {block.get("id") for block in _sets(current.tree)}
     for block in dict.fromkeys(blocks):
         if not len(block) and block.get("id") not in live_ids:
@@ -337,9 +343,13 @@ def _with_procedures_of(cib: Cib, current: Cib) -> Cib:
         values = current_by_node.get(node, {})
         prefixes = (procedures.TURN, procedures.DRILL_PREFIX, LAST_TEST)
         names = [name for name in saved | values if name.startswith(prefixes)]
-        names += ["standby"] * (node in drained)
-        if changes := {n: values.get(n, "") for n in names if saved.get(n) != values.get(n)}:
-            cib = nodes.set_attributes(cib, node, changes)
+        if node in drained:
+            names.append("standby")
+
+        changed = [name for name in names if saved.get(name) != values.get(name)]
+        if changed:
+            cib = nodes.set_attributes(cib, node, {name: values.get(name, "") for name in changed})
+
     current_ids = {
         location.get("id")
         for location in current.tree.iterfind("configuration/constraints/rsc_location")

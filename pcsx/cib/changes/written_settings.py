@@ -73,7 +73,8 @@ def written_settings(before: Cib, after: Cib) -> list[WrittenSetting]:
     new = _settings_of(after)
     written = []
     for key, element in (old | new).items():
-        old_xml, new_xml = (canonical(side[key]) if key in side else None for side in (old, new))
+        old_xml = canonical(old[key]) if key in old else None
+        new_xml = canonical(new[key]) if key in new else None
         if old_xml != new_xml:
             container, owner, *_ = map(_key_of, element.iterancestors())
             is_new = _find_container(before.tree, owner, container) is None
@@ -117,8 +118,9 @@ def revertible(cib: Cib, settings: Sequence[WrittenSetting]) -> list[WrittenSett
     intact = [setting for setting in settings if setting.is_in_effect(cib)]
     if len(intact) == len(settings):
         return intact
-    # An option was deleted so that it could not override another one, as a member's target-role
-    # overrides its group's. Restoring it would now override what an administrator has set.
+    # Some were overwritten, so restore no deleted option. It was deleted so that it could not
+    # override another one, as a member's target-role overrides its group's. Restoring it would now
+    # override what an administrator has set.
     return [setting for setting in intact if setting.after is not None]
 
 

@@ -156,10 +156,10 @@ def locate(
             if old.get("id") == id
             or (old.get("node") == node and subject.attributes.items() <= dict(old.items()).items())
         ]
-        if len(replaced) == 1 and {"id": id or replaced[0].get("id"), **wanted} == dict(
-            replaced[0].items()
-        ):
-            return
+        if len(replaced) == 1:
+            existing = dict(replaced[0].items())
+            if existing == {"id": id or replaced[0].get("id"), **wanted}:
+                return  # nothing changes
 
         index = constraints.index(replaced[0]) if replaced else len(constraints)
         for old in replaced:
@@ -347,7 +347,7 @@ def order(
             section(conf, "constraints"), "rsc_order", first=first, then=then
         )
         for key, value in options.items():
-            if value != "" and not (key == "kind" and value == "Mandatory" and not kind):
+            if value != "":
                 constraint.set(key, value)
         constraint.set("id", id or free_id(conf, default_id))
 
@@ -446,7 +446,7 @@ def delete_orders(cib: Cib, ids: Sequence[str]) -> Cib:
                 remove(constraint)
                 removed_any = True
                 continue
-            removed_any = _drop_from_sets(constraint, ids) or removed_any
+            removed_any |= _drop_from_sets(constraint, ids)
         if not removed_any:
             raise refuse(
                 "no-such-constraint",
@@ -689,7 +689,7 @@ def delete_tickets(cib: Cib, ticket: str, id: str) -> Cib:
                 remove(constraint)
                 removed_any = True
             else:
-                removed_any = _drop_from_sets(constraint, [id]) or removed_any
+                removed_any |= _drop_from_sets(constraint, [id])
         if not removed_any:
             raise refuse(
                 "no-such-constraint", ticket, f"no ticket constraint links {ticket} to {id}"

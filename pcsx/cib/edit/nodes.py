@@ -212,9 +212,11 @@ def _rename_in_device(conf: Element, device: Element, old: str, new: str) -> Non
 
     rename_in("pcmk_delay_base", "[:=]")
     is_mapped = rename_in("pcmk_host_map", "[:=]")
-    # A listed node without a mapping was fenced by its old name, so map the new name to that.
-    if not rename_in("pcmk_host_list", r"[\s,;]|$") or is_mapped:
+    is_listed = rename_in("pcmk_host_list", r"[\s,;]|$")
+    if is_mapped or not is_listed:
         return
+
+    # A listed node without a mapping was fenced by its old name, so map the new name to that.
     plug = f"{new}:{old}"
     mapped = pairs.get("pcmk_host_map")
     if mapped is not None:

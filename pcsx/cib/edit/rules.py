@@ -277,10 +277,9 @@ def _flatten(part: Part, word: str) -> tuple[Part, ...]:
 
     This flattens a chain with the same operator into one rule.
     """
-    has_same_operator = (
-        isinstance(part, CompoundRule) and part.word == word and not part.is_bracketed
-    )
-    return part.parts if isinstance(part, CompoundRule) and has_same_operator else (part,)
+    if isinstance(part, CompoundRule) and part.word == word and not part.is_bracketed:
+        return part.parts
+    return (part,)
 
 
 def _is_valid_range(name: str, value: str, limits: Mapping[str, tuple[int, int]]) -> bool:

@@ -176,7 +176,9 @@ class Devices:
 
 
 def _target_kind(level: DeviceLevel) -> str:
-    return "target" if level.target else "pattern" if level.pattern else "attribute"
+    if level.target:
+        return "target"
+    return "pattern" if level.pattern else "attribute"
 
 
 def devices_of(cib: Cib, wall: datetime | None = None) -> Devices:

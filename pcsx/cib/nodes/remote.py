@@ -237,9 +237,8 @@ def local_part(cib: Cib, members: Collection[str], remotes: Collection[str] = ()
 
     nodes = cib.tree.findall("configuration/nodes/node")
     implying = _node_implying_resources(cib.tree) if _may_imply_nodes(cib) else ()
-    if all(has_known_nodes(resource_element) for resource_element in implying) and all(
-        is_local(node) for node in nodes
-    ):
+    are_implied_known = all(has_known_nodes(resource) for resource in implying)
+    if are_implied_known and all(is_local(node) for node in nodes):
         return cib
 
     def change(tree: etree._Element) -> None:

@@ -109,8 +109,11 @@ def is_by_name(command: str, options: Mapping[str, str]) -> bool:
     """Return whether the valid edit *command* singles out what it changes, as opposed to loading
     XML in bulk.
     """
-    if command in ("delete", "delete-all", "erase"):
-        return command != "erase"
+    if command in ("delete", "delete-all"):
+        return True
+    if command == "erase":
+        return False
+
     element = _parse_input(options)
     if element.get("id", "").startswith(drbd_fences.PREFIX):
         return True

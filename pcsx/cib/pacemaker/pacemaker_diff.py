@@ -40,7 +40,12 @@ def _match_children(old: Element, new: Element) -> list[tuple[Element | None, El
     known: dict[str, list[Element | None]] = {}
     for child in old:
         known.setdefault(_path("", child), []).append(child)
-    return [((known.get(_path("", child)) or [None]).pop(0), child) for child in new]
+
+    pairs = []
+    for child in new:
+        unmatched = known.get(_path("", child))
+        pairs.append((unmatched.pop(0) if unmatched else None, child))
+    return pairs
 
 
 def _deletions(old: Element, new: Element, parent: str) -> Iterator[Element]:

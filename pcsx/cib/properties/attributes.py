@@ -264,17 +264,22 @@ def has_plain_values(cib: Cib, id: str, kind: str) -> bool:
     are supported, but inherited parameters and utilization are not.
     """
     element = _find_owner(cib.tree, id, "resource")
-    if element is None or element.get("template"):
-        return element is None
+    if element is None:
+        return True
+    if element.get("template"):
+        return False
+
     inherited = [
         attribute_set
         for ancestor in element.iterancestors()
         for attribute_set in ancestor.findall(kind)
     ]
+
     if kind == _META:
         inherited += cib.tree.findall(f"configuration/rsc_defaults/{_META}")
     elif inherited:
         return False
+
     parts = (
         part
         for attribute_set in (*element.findall(kind), *inherited)

@@ -177,12 +177,21 @@ def parse(text: str) -> Check:
 def from_words(words: Sequence[str]) -> Check:
     """Return the check `TARGET [NAME=VALUE]...` or `[NAME=VALUE]... -- COMMAND...`."""
     separator = words.index("--") if "--" in words else len(words)
-    pairs = [word.partition("=")[::2] for word in words[:separator] if re.match(r"[\w-]+=", word)]
-    targets = [word for word in words[:separator] if not re.match(r"[\w-]+=", word)]
     command = tuple(words[separator + 1 :])
-    if len(targets) + bool(command) != 1 or not (targets or command)[0].strip():
+
+    targets = []
+    options = {}
+    for word in words[:separator]:
+        if re.match(r"[\w-]+=", word):
+            name, _, value = word.partition("=")
+            options[name] = value.capitalize() if name == "role" else value
+        else:
+            targets.append(word)
+
+    subjects = [*targets, *command[:1]]
+    if len(subjects) != 1 or not subjects[0].strip():
         raise Refused([_invalid(f"expected exactly one check: {FORMS}")])
-    options = {name: value.capitalize() if name == "role" else value for name, value in pairs}
+
     check = Check("".join(targets), command, tuple(sorted(options.items())))
     if errors := [_invalid(text) for text in _find_errors(check, options)]:
         raise Refused(errors)
@@ -330,6 +339,8 @@ def check_pairs(elements: Iterable[etree._Element]) -> Iterator[Finding]:
     for pair in elements:
         if pair.tag != "nvpair" or not (name := pair.get("name", "")).startswith(PREFIX):
             continue
+
+        # The padding lets a pair with fewer than two ancestors be unpacked too.
         pairs, owner, *ancestors = (*pair.iterancestors(), pair, pair)
         if pairs.tag != "meta_attributes":
             continue

@@ -159,15 +159,19 @@ def _history_names(element: etree._Element) -> list[str]:
 def _orders_to_keep(before: Cib, after: Cib, gone: Iterable[str]) -> Iterator[StopOrder]:
     """Yield the orders of *before* that *after* has dropped, and the chains of those *gone*."""
     orders = set(stop_orders(before, group_ends_only=True))
-    links = {order[:2] for order in orders}
-    dropped = links - {order[:2] for order in stop_orders(after, group_ends_only=True)}
+    links = {(order.dependent, order.dependency) for order in orders}
+    remaining = stop_orders(after, group_ends_only=True)
+    dropped = links - {(order.dependent, order.dependency) for order in remaining}
+
     # An order reaches the members of a group through its chain, so that is kept whole.
     members = _fellow_members(before, {id for link in dropped for id in link})
     ids = set(gone)
     needed = ids | members | reachable(ids, links)
     needing = ids | members | reachable(ids, (link[::-1] for link in links))
+
     for order in orders:
-        if order.dependent in needed or order.dependency in needing or order[:2] in dropped:
+        is_dropped = (order.dependent, order.dependency) in dropped
+        if order.dependent in needed or order.dependency in needing or is_dropped:
             yield order
 
 

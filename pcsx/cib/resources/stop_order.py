@@ -140,6 +140,9 @@ def _orders_between(
         # If one resource stops so that the other can start, neither needs the other.
         is_needed = is_mandatory and first_ends == then_ends
         needs_primary = dependencies.action in ("promote", "demote")
+
+        # Where *chains* order the members already, only the first dependent of each chain and the
+        # last dependency need an order.
         heads = dependents.ids
         tails = dependencies.ids
         # A group's own chain orders only stops, so each member keeps an order of its promoted role.

@@ -181,6 +181,9 @@ def _find_previous_text(value: _Value, before: list[_Value], after: list[_Value]
     """
     if len(before) == len(after) == 1:
         return before[0].text
+
+    # Among the values with the same conditions, the score of their set decides. So does its id,
+    # unless values were added or removed, which may have shifted the ids.
     candidates = [other for other in before if other.conditions == value.conditions]
     has_same_count = len(candidates) == sum(other.conditions == value.conditions for other in after)
     tie_breakers = ("score", "id") if has_same_count else ("score",)

@@ -68,6 +68,9 @@ class _CostEstimate:
     """Estimates the cost of an expression as `visits`, by parsing it.
 
     *counts* has the number of elements with each tag. Without it, each tag has *total* elements.
+
+    Throughout, *times* is how often an expression is evaluated, *size* the number of nodes in all
+    of these evaluations together, and *overlap* how often one node can occur among them.
     """
 
     def __init__(self, xpath: str, counts: Counter[str] | None, total: int = 0) -> None:

@@ -132,9 +132,12 @@ def with_renewal_time(change: TicketChange, state: State, wall_s: int) -> Ticket
     requested = dict(change.put)
     new = change.applied(state, wall_s) or {}
     expires_s = parse_count(requested.get(EXPIRES, ""))
-    # For a manual ticket, which never expires, booth writes a time in the past, rounded.
+
+    # An `expires` in the future begins a lease, and any `expires` renews one. For a manual ticket,
+    # which never expires, booth writes a time in the past, rounded.
     if expires_s and is_granted(new) and (expires_s > wall_s + 1 or lease_of(state)):
         return replace(change, put=tuple({**requested, LAST_RENEWED: str(wall_s)}.items()))
+
     is_still_granted = is_granted(state) and is_granted(new)
     ends_lease = EXPIRES in requested or (GRANTED in requested and not is_still_granted)
     if ends_lease and LAST_RENEWED in state:
@@ -172,7 +175,11 @@ def changed(cib: Cib, change: TicketChange, wall_s: int) -> Cib:
     new = change.applied(states.get(change.ticket), wall_s)
     if new == states.get(change.ticket):
         return cib
-    states.pop(change.ticket) if new is None else states.update({change.ticket: new})
+
+    if new is None:
+        del states[change.ticket]
+    else:
+        states[change.ticket] = new
 
     def rewrite(root: etree._Element) -> None:
         status = root.find("status")

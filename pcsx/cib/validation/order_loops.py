@@ -89,6 +89,8 @@ def order_loops(
     )
     mandatory = [wait for wait in waits if not wait.is_optional]
     loops: list[OrderLoop] = []
+
+    # From the worst harm to the mildest. Each order is reported with its worst loop only.
     for harm in LoopHarm:
         looped = {id for loop in loops for id in loop.entangled}
         candidates = _find_loops(
@@ -130,7 +132,10 @@ def _orders_in(vertices: list[_Vertex]) -> tuple[str, ...]:
 
 
 def _waits_on_possible_loops(waits: list[_Wait], resources: _EdgeBuilder) -> list[_Wait]:
-    """Return the *waits* that may be on a loop, using the much smaller graph of whole resources."""
+    """Return the *waits* that may be on a loop, using the much smaller graph of whole resources.
+
+    A vertex is the number of a wait, or (top-level resource, whether it starts or is promoted).
+    """
     successors: dict[tuple[str, bool] | int, list[tuple[str, bool] | int]] = {}
     for number, wait in enumerate(waits):
         for name, action in wait.first:
@@ -219,11 +224,15 @@ class _EdgeBuilder:
 
     def _is_inside(self, first: _Steps, then: _Steps) -> bool:
         """Return whether a resource precedes itself or its member; the scheduler ignores that."""
-        if len(first) != 1 or len(then) != 1 or first[0][1] != then[0][1]:
+        if len(first) != 1 or len(then) != 1:
             return False
-        return any(
-            member.get("id") == then[0][0] for member in self.by_id[first[0][0]].iter(*RESOURCES)
-        )
+
+        first_name, first_action = first[0]
+        then_name, then_action = then[0]
+        if first_action != then_action:
+            return False
+        members = self.by_id[first_name].iter(*RESOURCES)
+        return any(member.get("id") == then_name for member in members)
 
     def _sets(self, order: etree._Element) -> Iterator[tuple[etree._Element, _ResourceSet]]:
         """Yield the sets of *order* with their elements. A plain order has two."""
@@ -246,7 +255,7 @@ class _EdgeBuilder:
     def sequences(self, resource: etree._Element) -> Iterator[tuple[_Vertex, _Vertex]]:
         """Yield the edges that hold within *resource* without any order."""
         id = resource.get("id", "")
-        actions = _SEQUENCE if id in self._promotable else _SEQUENCE[1:3]
+        actions = _SEQUENCE if id in self._promotable else ("stop", "start")
         members = [member for member in resource if member.tag in RESOURCES]
         ids = [member.get("id", "") for member in members]
         ordered_members = ids if is_ordered_group(resource) else []
@@ -271,9 +280,12 @@ def _inverse(steps: _Steps) -> _Steps:
 
 def _kind(element: etree._Element) -> str:
     """Return the kind of an order or of one of its sets; empty if it has none."""
+    if kind := element.get("kind"):
+        return kind
     score = element.get("score")
-    by_score = "" if score is None else "Mandatory" if score_of(score) else "Optional"
-    return element.get("kind") or by_score
+    if score is None:
+        return ""
+    return "Mandatory" if score_of(score) else "Optional"
 
 
 def _boolean_attribute(name: str, *elements: etree._Element) -> bool:
