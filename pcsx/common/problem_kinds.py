@@ -331,6 +331,9 @@ START_CHECK_FAILED = _kind("start-check-failed", "readiness", "warning", "pcsx c
     "A node lacks something that a resource needs to start.")
 FAILOVER_AT_RISK = _kind("failover-at-risk", "readiness", "warning", "{commands}",
     "A service would or might stay down if a node failed.")
+LOCAL_DATA = _kind("local-data", "readiness", "warning",
+    "pcsx resource meta {resource} pcsx-data=none",
+    "A program keeps data on its node, and would start without it after a failover.")
 WITNESS_NEEDED = _kind("witness-needed", "readiness", "warning", "pcsx quorum status",
     "The cluster would lose quorum without the witness.")
 WITNESS_OF_ONE_NODE = _kind("witness-of-one-node", "readiness", "warning",

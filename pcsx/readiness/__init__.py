@@ -16,7 +16,8 @@ Released commands and JSON call it `reserve`. This package has all of its rules,
 and can fence it. Their results and the reports make up `ReadinessFacts`, which the daemon sends to
 clients, after `redaction` for users with limited rights. From these, `reports` and `drift` compare
 the nodes, and `takeovers` grades each service on each standby (`assessment`). `replicas` adds what
-the instances of a replicated service report about their copies.
+the instances of a replicated service report about their copies, and `local_data` the
+directories that a program would leave behind.
 
 **Outputs.** `verdict` returns `Readiness` for the status, the metrics and the web UI. `findings`
 and `guest_memory` have the warnings that commands print.

@@ -96,6 +96,8 @@ class StartReport(TypedDict):
     """The interface of each virtual IP that is running on the node without a carrier; since 0.5."""
     everywhere: NotRequired[list[str]]
     """In a precheck, the resources whose fault would move with them to any other node."""
+    local_data: NotRequired[dict[str, list[str]]]
+    """The directories in which each program keeps data that would not follow it; since 0.7."""
 
 
 class FaultyLink(NamedTuple):

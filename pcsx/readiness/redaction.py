@@ -96,6 +96,7 @@ class Redactor:
             "tested": {id: at_s for id, at_s in report["tested"].items() if id in readable},
             "alerts": {id: why for id, why in report["alerts"].items() if id in readable},
             "disconnected": {name(id): "INTERFACE" for id in report.get("disconnected", ())},
+            "local_data": {name(id): ["a directory"] for id in report.get("local_data", ())},
             "setups": {
                 name(id): {**setup, "defects": [*map(self._hide_defect, setup["defects"])]}
                 for id, setup in report["setups"].items()

@@ -187,6 +187,13 @@ class Examination(NamedTuple):
     optional_ports: tuple[int, ...] = ()
 
 
+class LocalDataFiles(NamedTuple):
+    """The *files* that show a resource's local data, by directory, and its *definition* then."""
+
+    definition: str
+    files: Mapping[str, str]
+
+
 @dataclass(frozen=True, slots=True)
 class CheckCache:
     """The results that one round of checks on this node passes on to the next."""
@@ -197,6 +204,7 @@ class CheckCache:
     """The checksums of the checks whose validation has passed since the daemon started."""
     trials: Mapping[str, Trial] = field(default_factory=dict)
     endpoints: Mapping[str, Endpoint] = field(default_factory=dict)
+    local_data: Mapping[str, LocalDataFiles] = field(default_factory=dict)
 
 
 class RoundResult(NamedTuple):

@@ -17,6 +17,7 @@ from pcsx.common.health import AgentHealth
 from pcsx.readiness.assessment import CHECKED, Assessment, Grade, strongest, weakest
 from pcsx.readiness.decoding import NO_FORECAST
 from pcsx.readiness.drift import find_drift
+from pcsx.readiness.local_data import assess_local_data
 from pcsx.readiness.model import (
     BarredStandby,
     CheckSeverity,
@@ -156,7 +157,9 @@ class TakeoverTable:
                 Grade.UNCHECKABLE, f"{service} is a bundle, and bundles are not checked"
             )
 
-        assessments = [self._assess_primitive(id, node) for id in members]
+        # Local data comes first, so that it is the reason among assessments of the same grade.
+        assessments = [grade for id in members for grade in assess_local_data(self._reports, id)]
+        assessments += (self._assess_primitive(id, node) for id in members)
         if node in self._reports and self._reports[node]["setups"]:
             for id in members:
                 if differing_node := find_drift(self._reports, id, node, active):

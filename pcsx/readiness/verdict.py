@@ -26,6 +26,7 @@ from pcsx.common import problem_kinds as kinds
 from pcsx.common.problems import Problem, new_problem
 from pcsx.readiness.assessment import Assessment, Grade, weakest
 from pcsx.readiness.decoding import NO_FORECAST
+from pcsx.readiness.local_data import local_data_problems
 from pcsx.readiness.model import (
     LossFacts,
     NodeLoss,
@@ -344,6 +345,8 @@ def _problems(
             text = _sentence(remark.text)
             ids = [remark.resource]
             yield new_problem(kinds.START_CHECK_FAILED, text, nodes=remark.nodes, resources=ids)
+    if not facts["is_single_node"]:
+        yield from local_data_problems(facts["readiness"])
     yield from _alert_problems(facts["readiness"])
 
 

@@ -497,6 +497,11 @@ META: Final = _table((
         own=True,
     ),
     Option(
+        "pcsx-data", Kind.CHOICE, "",
+        "Set to 'none' if a program does not need the files on its node after a failover",
+        ("none",), own=True,
+    ),
+    Option(
         "pcsx-failed-migration", Kind.CHOICE, "",
         "What to do after a failed live migration (the default for virtual machines is 'stay')",
         ("stay", "restart"), own=True,

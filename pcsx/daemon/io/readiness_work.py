@@ -13,6 +13,7 @@ import gc
 import os
 import signal
 from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import replace
 from functools import partial
 from typing import Final, TypeVar
 
@@ -21,14 +22,17 @@ from pcsx.daemon.border import reading_input
 from pcsx.daemon.effects import CheckStarts, Forecast
 from pcsx.daemon.events import LossesSimulated, StartsChecked
 from pcsx.daemon.io.alert_files import find_missing_alert_files
+from pcsx.daemon.io.local_data import find_local_data
 from pcsx.daemon.io.start_checks import check_all
 from pcsx.daemon.io.threads import in_a_thread
 from pcsx.errors import Failed, PcsxError
+from pcsx.readiness.local_data import list_directories
 from pcsx.readiness.partial_forecast import ForecastResult, update_forecast
 from pcsx.readiness.prechecks import run_precheck
 from pcsx.readiness.start_checks import CheckCache, RoundResult, StartCheck, start_checks
 from pcsx.system.realtime import die_with_parent
 from pcsx.tools.local.limits import result_of, start_child, wait_for_child
+from pcsx.tools.local.local_facts import facts_of_host
 
 TIMEOUT_S: Final = 1800
 """The wall-clock timeout of one job, in seconds."""
@@ -89,7 +93,12 @@ class ReadinessWork:
             return RoundResult(report, CheckCache())
         result = run(checks)
         result.report["alerts"] = find_missing_alert_files(alert_recipients(cib, order.wall))
-        return result
+
+        node = facts_of_host(order.host)
+        evidence = find_local_data(checks, node, order.activity, order.cache.local_data)
+        if evidence:
+            result.report["local_data"] = list_directories(evidence)
+        return RoundResult(result.report, replace(result.cache, local_data=evidence))
 
 
 async def _result_or_error(job: Awaitable[_T]) -> _T | PcsxError:

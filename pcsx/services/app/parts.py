@@ -14,6 +14,7 @@ from pcsx.cib.edit import tree
 from pcsx.cib.edit.read import agent_of, every_parameter
 from pcsx.cib.resources.agents import virtual_ip_in
 from pcsx.errors import Finding, PcsxError, Refused
+from pcsx.readiness.local_data import DATA
 from pcsx.readiness.machine import unit_stops
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
@@ -29,6 +30,10 @@ from pcsx.shell.crm.lexer import quote
 from pcsx.text.listing import listed
 
 HINT: Final = "pcsx recipe app --help"
+_NO_MIRROR: Final = "the only value of data is none, because the recipe cannot mirror a directory"
+_DATA_HINT: Final = (
+    "Keep the data on shared storage, on DRBD (see pcsx recipe show drbd-db) or in a database."
+)
 _KILL_S: Final = 10
 """The time that a stop has left once systemd sends SIGKILL."""
 _SHELL_SYNTAX: Final = r"[|&;<]+|[12&]?>.*|(\S+=)?\$\{?\w+\}?"
@@ -87,7 +92,12 @@ class ApplicationGroup(GroupPart):
     def derive(self, values: Values) -> Values:
         if values["requires"] not in ("", "nothing"):
             raise invalid_value("requires", "the only value of requires is nothing", HINT)
-        return {"group_meta": "meta requires=nothing" if values["requires"] else ""}
+        if values["data"] not in ("", "none"):
+            raise invalid_value("data", _NO_MIRROR, _DATA_HINT)
+
+        meta = {"requires": values["requires"], DATA: values["data"]}
+        pairs = " ".join(f"{name}={value}" for name, value in meta.items() if value)
+        return {"group_meta": f"meta {pairs}" if pairs else ""}
 
     def prune(self, values: Values, cib: Cib) -> Cib:
         if values["nodes"] or tree.by_id(cib.tree, values["id"]) is None:
@@ -95,7 +105,7 @@ class ApplicationGroup(GroupPart):
         return without(cib, [f"{values['id']}-nodes"])
 
     def owned_settings(self, values: Values) -> Mapping[str, Sequence[str]]:
-        return {values["id"]: ("requires",)}
+        return {values["id"]: ("requires", DATA)}
 
 
 def _describe_unit(values: Values) -> Values:

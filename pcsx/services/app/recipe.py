@@ -22,6 +22,7 @@ _VALUES: Final = f"""command=: the program and its arguments; it must stay in th
     nic=: the interface for the virtual IP
     port=: the TCP port to check
     url=: the URL to check, or only its path, such as /health
+    data=: none, if the program does not need the files on its node after a failover
     requires=: nothing, if a brief second copy is harmless; it then fails over without fencing"""
 
 
@@ -38,4 +39,5 @@ RECIPE: Final = Recipe(
     advice=_advice,
     shows_template=False,
     is_declarative=True,
+    may_keep_local_data=True,
 )

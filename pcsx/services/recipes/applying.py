@@ -19,7 +19,7 @@ from pcsx.services.recipes.template import Values, nodes_in
 from pcsx.shell.core.run import Run
 from pcsx.shell.crm.workspace import Workspace
 from pcsx.shell.editing.session import Session
-from pcsx.shell.nodes.readiness import check_start_readiness
+from pcsx.shell.nodes.readiness import check_start_readiness, local_data_findings
 
 if TYPE_CHECKING:
     from pcsx.services.databases.adoption import ExistingServers
@@ -181,6 +181,8 @@ class RecipeRun:
             if run.changed:
                 run.mark_acted()
             ComingUp(run, names).wait()
+            if run.changed and self._recipe.may_keep_local_data:
+                run.judge(local_data_findings(names))
 
     def _print_advice(self) -> None:
         is_created = self._run.changed and not (self._is_adoption or self._run.flag("dry-run"))

@@ -25,6 +25,8 @@ class Recipe:
     """Whether `recipe show` prints the template, which is useless if most of it is derived."""
     is_declarative: bool = False
     """Whether it may always run again, and an update removes what the values no longer call for."""
+    may_keep_local_data: bool = False
+    """Whether it runs a program that pcsx does not know, whose data might not follow it."""
     is_experimental: bool = False
     """Whether it has yet to pass a trial with the real software, clients and faults."""
     is_shape: bool = False

@@ -57,7 +57,9 @@ def drill(run: Run, words: list[str]) -> None:
     run.give(result)
     if run.flag("dry-run"):
         work.require_failover_ready()
-        _show_plan(run, _plan(session, words), result)
+        plan = _plan(session, words)
+        _show_plan(run, plan, result)
+        _warn_of_local_data(session, plan, result)
         run.mark_changed()
         return
 
@@ -69,6 +71,7 @@ def drill(run: Run, words: list[str]) -> None:
             work.require_failover_ready()
             plan = _plan(session, words)
             _show_plan(run, plan, result)
+            has_local_data = _warn_of_local_data(session, plan, result)
             _confirm(run)
             work.carry_out(plan)
 
@@ -94,6 +97,8 @@ def drill(run: Run, words: list[str]) -> None:
 
     result |= {"passed": True, "at": at, "scope": scope}
     run.print(f"The drill passed (tested {scope}).")
+    if has_local_data:
+        run.print("Local data did not follow, so failover stays unverified. Run: pcsx status")
 
 
 def _plan(session: ProcedureSession, named: Sequence[str]) -> DrillPlan:
@@ -141,6 +146,31 @@ def _show_plan(run: Run, plan: DrillPlan, result: dict[str, object]) -> None:
     for text in plan.left_out:
         run.print(f"Not tested: {text}")
     sys.stdout.flush()
+
+
+def _warn_of_local_data(
+    session: ProcedureSession, plan: DrillPlan, result: dict[str, object]
+) -> bool:
+    """Warn of the services that *plan* moves away from their data; return whether there are any."""
+    from pcsx.cib.edit import tree
+    from pcsx.common.problem_kinds import LOCAL_DATA
+
+    cib = session.cib()
+    moved: set[str] = set()
+    for service in {id for step in plan.steps for id in step.services}:
+        if (element := tree.by_id(cib.tree, service)) is not None:
+            moved.update(primitive.get("id", "") for primitive in element.iter("primitive"))
+
+    problems = [
+        problem
+        for problem in session.status()["reserve"]["problems"]
+        if problem["kind"] == LOCAL_DATA.name and moved.intersection(problem["resources"])
+    ]
+    result["local_data"] = problems
+    for problem in problems:
+        session.run.print(f"Warning: {problem['text']}")
+    sys.stdout.flush()
+    return bool(problems)
 
 
 def _confirm(run: Run) -> None:

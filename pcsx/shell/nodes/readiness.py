@@ -11,10 +11,11 @@ from typing import Final
 
 from pcsx.cib.document import Cib
 from pcsx.client import Client
-from pcsx.errors import Finding
+from pcsx.errors import Finding, PcsxError
 from pcsx.protocol import GetStatus, ProbeDevices
 from pcsx.readiness.decoding import decode_facts
 from pcsx.readiness.findings import start_findings
+from pcsx.readiness.local_data import local_data_problems
 from pcsx.readiness.verdict import assess_readiness
 from pcsx.shell.agents.precheck import collect_reports
 
@@ -22,6 +23,8 @@ TIMEOUT_S: Final = 1800.0
 """Longest wait for the nodes' checks, in seconds."""
 PLANNED_S: Final = 5.0
 """Longest wait for the DC's forecast of node failures, in seconds."""
+LOCAL_DATA_S: Final = 15.0
+"""Longest wait for the nodes' search for the data of a new program, in seconds."""
 _POLL_S: Final = 0.2
 
 
@@ -43,6 +46,22 @@ def check_start_readiness(
     resource_findings = start_findings(reports, reported, is_new=cib is not None)
     return findings + [
         result for result in resource_findings if resources is None or result.subject in resources
+    ]
+
+
+def local_data_findings(resources: Collection[str]) -> list[Finding]:
+    """Return a warning for each of the running *resources* that keeps data on its node."""
+    try:
+        reports, missing = collect_reports(None, (), LOCAL_DATA_S)
+    except PcsxError:  # the service is up, and the status will have the warning
+        return []
+    if len(reports) + len(missing) < 2:
+        return []
+
+    return [
+        Finding.warning("reserve", problem["resources"][0], problem["text"], hint=problem["next"])
+        for problem in local_data_problems(reports)
+        if problem["resources"][0] in resources
     ]
 
 

@@ -27,10 +27,14 @@ _UNIT_PROPERTIES: Final = (
     "RuntimeDirectory,StateDirectory,LogsDirectory,CacheDirectory,"
     "ExecStop,ExecStopPost,KillMode,TimeoutStopUSec"
 )
+_DATA_PROPERTIES: Final = (
+    "ControlGroup,InactiveExitTimestampMonotonic,StateDirectory,ReadWritePaths"
+)
 _QUERIES: Final = {
     **QUERIES,
     **SERVICE_QUERIES,
     "unit-start": ("systemctl", "show", f"--property={_UNIT_PROPERTIES}", "--", "{}"),
+    "unit-data": ("systemctl", "show", f"--property={_DATA_PROPERTIES}", "--", "{}"),
     "mount-unit": ("systemctl", "show", "--property=LoadState,ActiveState,Where", "--", "{}"),
     "tagged-device": ("findfs", "{}"),
     "read-only": ("blockdev", "--getro", "{}"),

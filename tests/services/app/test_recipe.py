@@ -166,3 +166,18 @@ def test_other_recipe_does_not_duplicate_a_renamed_service(shell: Shell, old, ne
     before = shell.ids("primitive")
     ran = shell(f"recipe web {id} ip=192.0.2.9 --idempotent --update")
     assert shell.ids("primitive") == before and "renamed" in ran.err
+
+
+def test_data_none_is_stored_and_an_update_without_it_removes_it(shell: Shell):
+    path = ".//group[@id='shop']/meta_attributes/nvpair[@name='pcsx-data'][@value='none']"
+    shell.must(f"{FULL} data=none requires=nothing")
+    assert shell.cib.tree.find(path) is not None
+    shell.must(f"{FULL} --update")
+    assert shell.cib.tree.find(path) is None
+
+
+def test_data_directory_is_refused(shell: Shell):
+    before = shell.cib
+    refused = shell(f"{FULL} data=/var/lib/shop --json")
+    assert refused.status and "cannot mirror a directory" in str(refused.json)
+    assert shell.cib == before

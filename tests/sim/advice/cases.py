@@ -436,6 +436,17 @@ def guest_too_large_for_other_hosts(site):
     site.must("node standby n3")
 
 
+@provokes(kinds.LOCAL_DATA)
+def dispensable_local_data(site):
+    def search(machine):
+        cib = machine.member.cluster_state.ledger.replica.cib
+        is_declared = cib.tree.find(".//nvpair[@name='pcsx-data'][@value='none']") is not None
+        return {} if is_declared else {"local_data": {"db": ["/var/lib/db"]}}
+
+    site.start(world=Planning)
+    site.report(search)
+
+
 # --- alerts
 
 

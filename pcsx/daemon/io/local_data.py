@@ -1,0 +1,232 @@
+"""Search this machine for data that a running program would leave behind in a failover.
+
+There are three kinds of evidence: a file that the program has open for writing, a file in its state
+directory, and a file that has changed since its start in a directory that it refers to. The search
+runs in the child process of a round of checks. `readiness/machine/data_files.py` has its rules.
+"""
+
+from __future__ import annotations
+
+import os
+import stat
+import time
+from collections import deque
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from itertools import islice
+from pathlib import Path
+from typing import Final
+
+from pcsx.agents.invoke import unit_of_resource
+from pcsx.errors import PcsxError
+from pcsx.readiness.local_data import is_data_dispensable
+from pcsx.readiness.machine import data_files
+from pcsx.readiness.machine.data_files import FileSystems, parse_mounts
+from pcsx.readiness.machine.facts import MachineFacts
+from pcsx.readiness.machine.needs import is_within
+from pcsx.readiness.start_checks import Activity, LocalDataFiles, StartCheck
+from pcsx.services.catalog import WEB_SERVERS
+
+PROCESSES_MAX: Final = 32
+DESCRIPTORS_MAX: Final = 1024
+"""How many open files of each process are examined."""
+SEARCHES_MAX: Final = 16
+ENTRIES_MAX: Final = 2000
+"""How many entries each search of a directory reads, those nearest to its top first."""
+DIRECTORIES_MAX: Final = 4
+"""How many directories are reported for a resource."""
+_CGROUP_ROOTS: Final = ("/sys/fs/cgroup", "/sys/fs/cgroup/unified", "/sys/fs/cgroup/systemd")
+
+
+def find_local_data(
+    checks: Sequence[StartCheck],
+    node: MachineFacts,
+    activity: Activity,
+    previous: Mapping[str, LocalDataFiles],
+) -> dict[str, LocalDataFiles]:
+    """Return the evidence of local data by resource. *previous* is that of the last round."""
+    evidence = {}
+    for check in filter(_is_searched, checks):
+        storage = _describe_storage(check, node)
+        definition = repr((check.agent, check.params, check.mounts, check.links, check.providers))
+
+        # Evidence lasts as long as its file. Otherwise a restart would turn the status green, and
+        # so would the very move that has left the data behind.
+        files: dict[str, str] = {}
+        earlier = previous.get(check.resource)
+        if earlier is not None and earlier.definition == definition:
+            files = {
+                directory: path
+                for directory, path in earlier.files.items()
+                if storage.is_local(os.path.realpath(path)) and os.path.isfile(path)
+            }
+
+        # A standby is not searched, because a mount may hide its files once the service starts.
+        if check.resource in activity.running:
+            with suppress(PcsxError):  # the unit's own checks report that systemd does not respond
+                files |= _search_unit(check, node, storage)
+
+        if files:
+            evidence[check.resource] = LocalDataFiles(definition, _outermost(files))
+    return evidence
+
+
+def _is_searched(check: StartCheck) -> bool:
+    # Each instance of a clone has its own files, and a web server's are only buffers.
+    if check.is_clone or check.agent[2].removesuffix(".service") in WEB_SERVERS:
+        return False
+    unit = unit_of_resource(check.agent, check.resource)
+    return unit.endswith(".service") and not is_data_dispensable(check.meta)
+
+
+def _describe_storage(check: StartCheck, node: MachineFacts) -> FileSystems:
+    return FileSystems(
+        mounted=parse_mounts(node.lines("/proc/self/mounts")),
+        fstab=parse_mounts(node.lines("/etc/fstab")),
+        moving=tuple(map(os.path.realpath, check.mounts)),
+        has_providers=bool(check.storage or check.providers),
+    )
+
+
+def _outermost(files: Mapping[str, str]) -> dict[str, str]:
+    """Return *files* without the directories that are inside of another one."""
+    kept: dict[str, str] = {}
+    for directory in sorted(files):
+        if len(kept) < DIRECTORIES_MAX and not any(is_within(directory, top) for top in kept):
+            kept[directory] = files[directory]
+    return kept
+
+
+def _search_unit(check: StartCheck, node: MachineFacts, storage: FileSystems) -> dict[str, str]:
+    """Return a data file of the running resource for each directory that has one."""
+    unit_name = unit_of_resource(check.agent, check.resource)
+    unit = node.unit_properties("unit-data", unit_name)
+    pids = _list_processes(unit.get("ControlGroup", ""))
+
+    # This is when the start began, so what the program wrote while it was starting counts too.
+    started_us = int(unit.get("InactiveExitTimestampMonotonic") or 0)
+    started_s = time.time() - time.monotonic() + started_us / 1e6
+
+    paths = [f"/var/lib/{name}" for name in unit.get("StateDirectory", "").split()]
+    paths += (path.lstrip("-+") for path in unit.get("ReadWritePaths", "").split())
+
+    # If the service has storage of its own, old files are what its package or a migration left, and
+    # the customary directories may belong to another instance of the program.
+    has_storage = bool(check.mounts or check.storage)
+    if not has_storage:
+        paths.append(f"/var/lib/{unit_name.removesuffix('.service').partition('@')[0]}")
+    for pid in pids:
+        paths += _referenced_paths(pid, with_customary=not has_storage)
+
+    files = {}
+    for root in _choose_roots(paths, storage):
+        if not has_storage and data_files.is_state_directory(root) and os.path.isdir(root):
+            if path := _find_data_file(root, storage, since_s=0):
+                files[root] = path
+        elif path := _find_data_file(root, storage, since_s=started_s):
+            files[_top_directory(path, root)] = path
+
+    for pid in pids:
+        for path in _files_open_for_writing(pid):
+            if data_files.is_data(path) and storage.is_local(path) and os.path.isfile(path):
+                files.setdefault(os.path.dirname(path), path)
+    return files
+
+
+def _list_processes(cgroup: str) -> list[str]:
+    """Return the ids of the processes in the control group *cgroup* and below it."""
+    if not cgroup.strip("/"):  # the root group has all processes of the machine
+        return []
+
+    pids: list[str] = []
+    for root in _CGROUP_ROOTS:
+        for directory, _, _ in islice(os.walk(root + cgroup), PROCESSES_MAX):
+            with suppress(OSError):
+                pids += Path(directory, "cgroup.procs").read_text().split()
+    return [*dict.fromkeys(pids)][:PROCESSES_MAX]
+
+
+def _files_open_for_writing(pid: str) -> Iterator[str]:
+    # A process can exit, or close a file, at any time.
+    with suppress(OSError), os.scandir(f"/proc/{pid}/fd") as descriptors:
+        for descriptor in islice(descriptors, DESCRIPTORS_MAX):
+            if descriptor.name in ("1", "2"):  # redirected output is a log
+                continue
+            with suppress(OSError):
+                # The mode of the link says how the file was opened.
+                if descriptor.stat(follow_symlinks=False).st_mode & stat.S_IWUSR:
+                    target = os.readlink(descriptor.path)
+                    if target.startswith("/"):
+                        yield target
+
+
+def _referenced_paths(pid: str, *, with_customary: bool) -> list[str]:
+    """Return the paths that a process was given, and the customary ones for its name and user."""
+    try:
+        directory = os.readlink(f"/proc/{pid}/cwd")
+        program, *arguments = os.fsdecode(Path(f"/proc/{pid}/cmdline").read_bytes()).split("\0")
+        variables = os.fsdecode(Path(f"/proc/{pid}/environ").read_bytes()).split("\0")
+    except OSError:
+        return []
+
+    environment = dict(variable.partition("=")[::2] for variable in variables)
+    home = environment.pop("HOME", "/root")
+    values = [argument.rpartition("=")[2] for argument in arguments] + [*environment.values()]
+    paths = [directory, *(value for value in values if value.startswith("/"))]
+    if not with_customary:
+        return paths
+
+    if name := os.path.basename(program):
+        paths += (f"/var/lib/{name}", f"{home}/.local/share/{name}")
+    # The home of a person has many files that are not the program's.
+    if data_files.is_state_directory(home):
+        paths.append(home)
+    return paths
+
+
+def _choose_roots(paths: Sequence[str], storage: FileSystems) -> list[str]:
+    """Return the real paths of those *paths* that are worth a search."""
+    roots = []
+    for path in dict.fromkeys(paths):
+        # Test the name first, because any access to a dead NFS server would hang.
+        if not storage.is_local(path):
+            continue
+        root = os.path.realpath(path)
+        is_wanted = root not in roots and data_files.is_searchable(root) and storage.is_local(root)
+        if is_wanted and os.path.exists(root):
+            roots.append(root)
+    return roots[:SEARCHES_MAX]
+
+
+def _find_data_file(root: str, storage: FileSystems, since_s: float) -> str:
+    """Return a data file at or below *root* that was modified after *since_s*, or ""."""
+    for path in islice(_walk(root, storage), ENTRIES_MAX):
+        if not data_files.is_data(path) or data_files.looks_installed(path):
+            continue
+        with suppress(OSError):
+            status = os.lstat(path)
+            is_plain = stat.S_ISREG(status.st_mode) and not status.st_mode & stat.S_IXUSR
+            if is_plain and status.st_size and status.st_mtime > since_s:
+                return path
+    return ""
+
+
+def _walk(root: str, storage: FileSystems) -> Iterator[str]:
+    """Yield *root* and the local paths below it, breadth first. Links are not followed."""
+    yield root
+    mount_points = {mount.point for mount in storage.mounted} | {*storage.moving}
+    pending = deque([root])
+    while pending:
+        with suppress(OSError), os.scandir(pending.popleft()) as entries:
+            for entry in entries:
+                if entry.path in mount_points and not storage.is_local(entry.path):
+                    continue
+                yield entry.path
+                if entry.is_dir(follow_symlinks=False) and data_files.is_searchable(entry.path):
+                    pending.append(entry.path)
+
+
+def _top_directory(path: str, root: str) -> str:
+    """Return the subdirectory of *root* that contains the file *path*, or else its directory."""
+    first, separator, _ = os.path.relpath(path, root).partition("/")
+    return os.path.join(root, first) if separator else os.path.dirname(path)

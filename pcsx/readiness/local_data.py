@@ -1,0 +1,69 @@
+"""Report the programs that keep data on their node, which a failover would leave behind.
+
+The nodes list such directories under `local_data` in their reports. That is not a remark, because
+the program would start on a standby, so it affects neither placement nor any procedure.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Final
+
+from pcsx.common import problem_kinds as kinds
+from pcsx.common.problems import Problem, new_problem
+from pcsx.readiness.assessment import Assessment, Grade
+from pcsx.readiness.model import StartReport
+from pcsx.readiness.rounds import RESULTS_MAX
+from pcsx.readiness.start_checks import LocalDataFiles, Pairs
+from pcsx.text.listing import listed
+
+DATA: Final = "pcsx-data"
+"""The meta attribute that, if it is `none`, declares a program's local files dispensable."""
+_PATH_MAX: Final = 120
+
+
+def is_data_dispensable(meta: Pairs) -> bool:
+    """Return whether a resource with the meta attributes *meta* may lose its local files."""
+    return (DATA, "none") in meta
+
+
+def list_directories(evidence: Mapping[str, LocalDataFiles]) -> dict[str, list[str]]:
+    """Return `local_data` for a node's report."""
+    ids = sorted(evidence)[:RESULTS_MAX]
+    return {id: [*map(_printable, evidence[id].files)] for id in ids}
+
+
+def _printable(path: str) -> str:
+    return "".join(char if char.isprintable() else "?" for char in path[:_PATH_MAX])
+
+
+def assess_local_data(reports: Mapping[str, StartReport], id: str) -> Iterator[Assessment]:
+    """Yield the best grade that a standby can have, if the primitive *id* has local data."""
+    if nodes := _nodes_with_data(reports, id):
+        # A worse grade would withdraw `survives`, on which rolling updates and alerts depend.
+        yield Assessment(Grade.UNCHECKABLE, _describe(reports, id, nodes))
+
+
+def local_data_problems(reports: Mapping[str, StartReport]) -> Iterator[Problem]:
+    """Yield a warning for each resource that has local data."""
+    ids = {id for report in reports.values() for id in report.get("local_data", ())}
+    for id in sorted(ids):
+        nodes = _nodes_with_data(reports, id)
+        text = (
+            f"{_describe(reports, id, nodes)}. Move the data to shared storage, to DRBD (see the "
+            "recipe drbd-db) or into a database. If it is dispensable, declare that with "
+            f"{DATA}=none, or with data=none in the recipe app."
+        )
+        yield new_problem(kinds.LOCAL_DATA, text, nodes=nodes, resources=[id])
+
+
+def _nodes_with_data(reports: Mapping[str, StartReport], id: str) -> list[str]:
+    return sorted(node for node, report in reports.items() if id in report.get("local_data", ()))
+
+
+def _describe(reports: Mapping[str, StartReport], id: str, nodes: list[str]) -> str:
+    directories = sorted({path for node in nodes for path in reports[node]["local_data"][id]})
+    return (
+        f"{id} keeps data in {listed(directories)} on {listed(nodes)}, which will not follow it "
+        "to another node"
+    )

@@ -1,0 +1,33 @@
+"""A program with local data is never rated checked or tested, but still fails over."""
+
+from pcsx.readiness.redaction import Redactor
+from pcsx.readiness.reports import empty_report, find_failing_starts
+from tests.readiness.verdict_support import TESTED, verdict
+
+DATA = {"local_data": {"web": ["/var/lib/shop"]}}
+
+
+def test_local_data_makes_tested_standbys_unverified_with_a_warning():
+    assert verdict(b=TESTED, c=TESTED)["answer"] == "tested"
+
+    readiness = verdict(b=TESTED | DATA, c=TESTED)
+    assert readiness["answer"] == "unverified"
+    for standby in readiness["services"][0]["standbys"]:
+        assert standby["answer"] == "unverified" and "/var/lib/shop on b" in standby["why"]
+
+    (problem,) = readiness["problems"]
+    assert (problem["kind"], problem["severity"]) == ("local-data", "warning")
+    assert "/var/lib/shop" in problem["text"]
+    assert problem["next"] == "pcsx resource meta web pcsx-data=none"
+
+
+def test_local_data_blocks_no_procedure_and_changes_no_placement():
+    readiness = verdict(b=DATA)
+    assert readiness["state"] == "whole"
+    assert all(node["survives"] for node in readiness["nodes"])
+    assert not find_failing_starts({"b": empty_report() | DATA})
+
+
+def test_limited_user_gets_the_warning_without_the_directory():
+    redacted = Redactor({"web"}).redact_report(empty_report() | DATA)
+    assert redacted["local_data"] == {"web": ["a directory"]}
