@@ -9,6 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from pcsx.cib.document import Cib
+from pcsx.shell.sources import shadows
 from tests.shell.support import Shell, shell
 
 __all__ = ["shell"]
@@ -171,3 +173,57 @@ def test_a_printed_command_makes_the_same_rule(shell, value):
         ran = shell("", *shlex.split(line.replace("\\\n", ""))[1:])
         assert ran.status == 0, ran.err
     assert shell.cib.sections == expected_cib.sections
+
+
+def test_idempotent_definition_that_differs_masks_private_parameters(ready):
+    ran = ready("--idempotent configure primitive db ocf:test:Db params pin=MARK11")
+
+    assert "differs" in ran.err
+    assert "pin=" in ran.err and "MARK" not in ran.err
+
+
+def test_shadow_diff_masks_private_parameters(ready):
+    ready.must("cib new plan")
+    base, _ = shadows.read("plan")
+    changed = Cib.from_bytes(base.to_bytes().replace(b'"MARK10"', b'"MARK11"'))
+    shadows.write("plan", base, changed)
+
+    shown = on_screen(ready, "cib diff plan")
+
+    assert "pin=" in shown and "MARK" not in shown
+
+
+def test_apply_masks_private_parameters_when_it_asks(ready, monkeypatch):
+    file = ready.path.with_name("db.crm")
+    file.write_text("primitive db ocf:test:Db params pin=MARK11\n")
+    monkeypatch.setattr(sys.stdin, "isatty", lambda: True)
+    monkeypatch.setattr(sys.stderr, "isatty", lambda: True)
+    monkeypatch.setattr("pcsx.shell.commands.apply.yes", lambda _question: False)
+
+    ran = ready("apply", str(file))
+
+    assert "pin=" in ran.err and "MARK" not in ran.err
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "resource meta db priority=1",
+        "configure rsc_template base ocf:test:Db params pin=MARK11",
+    ],
+)
+def test_diff_masks_private_parameters_of_every_definition_that_it_shows(ready, line):
+    ready.must(f"{line} --force")
+
+    shown = ready("diff").out
+
+    assert "pin=" in shown and "MARK" not in shown
+
+
+def test_checkpoint_is_masked_on_a_terminal_in_every_format(ready):
+    checkpoint = ready.cib.version.epoch
+    for form in ("xml", "json", "cmd"):
+        line = f"config checkpoint view 0.{checkpoint} --format {form}"
+
+        assert "MARK" not in on_screen(ready, line)
+        assert "MARK10" in ready(line).out

@@ -24,7 +24,6 @@ from pcsx.values import RoleName, count_of
 
 if TYPE_CHECKING:
     from pcsx.agents.find import InstalledAgents
-    from pcsx.cib.document import Cib
     from pcsx.shell.agents.metadata_cache import Fingerprint
     from pcsx.shell.context import CommandContext
 
@@ -211,24 +210,6 @@ class Agents:
             hint=hint,
             force="agent-not-installed",
         )
-
-
-def private_names(run: CommandContext, old: Cib, new: Cib) -> frozenset[str]:
-    """Return the parameters that the agents declare private, for all resources that differ."""
-    from pcsx.cib.edit.read import agents_everywhere, parameters
-
-    before = {id: parameters(old, id) for id, _ in agents_everywhere(old)}
-    private: set[str] = set()
-    agents: Agents | None = None
-    for id, agent in dict((*agents_everywhere(old), *agents_everywhere(new))).items():
-        if before.get(id) == parameters(new, id):
-            continue
-        agents = agents or Agents(run)
-        name = parse_agent(agent)
-        metadata = agents.metadata(name) if name is not None else None
-        if metadata is not None:
-            private |= set(metadata.secrets)
-    return frozenset(private)
 
 
 def _invalid_name_error(text: str) -> Finding:

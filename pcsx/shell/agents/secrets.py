@@ -7,7 +7,6 @@ import sys
 from collections.abc import Collection
 from typing import TYPE_CHECKING
 
-from pcsx.cib.edit.read import agents_everywhere
 from pcsx.cib.security.secrets import with_stars
 from pcsx.text.plain_text import one_line
 
@@ -24,27 +23,39 @@ def private_in(
     Reading an agent's metadata adds them to `run.private`. With *names*, only the agents of
     resources that have one of these parameters are queried.
     """
-    resource_ids = {
-        owner.get("id")
+    owners = {
+        owner
         for pair in cib.tree.iterfind("configuration/resources//instance_attributes/nvpair")
         if names is None or pair.get("name") in names
         for owner in pair.iterancestors("primitive", "template")
     }
-    if resource_ids:
-        from pcsx.agents.names import parse_agent
-        from pcsx.shell.agents.lookup import Agents
+    if not owners:
+        return frozenset(run.private)
 
-        template_users = (
-            primitive
-            for primitive in cib.tree.iter("primitive")
-            if primitive.get("template") in resource_ids
-        )
-        resource_ids |= {primitive.get("id") for primitive in template_users}
-        agents = Agents(run)
-        for agent in sorted({agent for id, agent in agents_everywhere(cib) if id in resource_ids}):
-            if (name := parse_agent(agent)) is not None and str(name) not in run.described:
-                agents.metadata(name)
+    from pcsx.agents.names import parse_agent
+    from pcsx.shell.agents.lookup import Agents
+
+    # A primitive that uses a template has the template's agent.
+    templates = {template.get("id"): template for template in cib.tree.iter("template")}
+    definitions = (templates.get(owner.get("template", ""), owner) for owner in owners)
+    agent_names = {
+        ":".join(filter(None, map(definition.get, ("class", "provider", "type"))))
+        for definition in definitions
+    }
+
+    agents = Agents(run)
+    for agent in sorted(agent_names):
+        if (name := parse_agent(agent)) is not None and str(name) not in run.described:
+            agents.metadata(name)
     return frozenset(run.private)
+
+
+def private_names(run: CommandContext, old: Cib, new: Cib) -> frozenset[str]:
+    """Return the private parameters to mask in a comparison of *old* and *new*.
+
+    Unchanged parameters count too, because a difference shows whole definitions.
+    """
+    return private_in(run, old) | private_in(run, new)
 
 
 def learn_private_words(run: CommandContext, cib: Cib) -> None:

@@ -17,7 +17,7 @@ from pcsx.cib.changes.equivalence import added, completed, is_like, replaced, un
 from pcsx.cib.edit.placing import placed_like
 from pcsx.cib.edit.tree import by_id
 from pcsx.errors import Different, Failed, FailureCause, Finding, PcsxError, Refused, Severity
-from pcsx.shell.agents.lookup import private_names
+from pcsx.shell.agents.secrets import private_names
 from pcsx.shell.core.run import Run
 from pcsx.shell.preview import change
 from pcsx.shell.sources.memory import MemorySource

@@ -96,9 +96,11 @@ def _confirm(run: Run, session: Session) -> bool:
     )
     if not is_interactive:
         return True
+    from pcsx.shell.agents.secrets import private_names
     from pcsx.shell.preview import change
 
-    lines = change.difference(session.base, session.document()).lines
+    new = session.document()
+    lines = change.difference(session.base, new, private_names(run, session.base, new)).lines
     print("\n".join(lines), file=sys.stderr)
     run.judge(session.review().findings)
     return yes("Apply these changes? [y/N] ")

@@ -116,10 +116,11 @@ def diff(run: Run, words: list[str]) -> None:
     Example:
         pcsx cib diff plan
     """
+    from pcsx.shell.agents.secrets import private_names
     from pcsx.shell.preview import change
 
     base, current = shadows.read(_shadow_name(run, words))
-    difference = change.difference(base, current)
+    difference = change.difference(base, current, private_names(run, base, current))
     run.give(difference.to_json())
     if difference.lines:
         run.print("\n".join(difference.lines))

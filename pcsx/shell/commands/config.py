@@ -363,7 +363,7 @@ def view_checkpoint(run: Run, words: list[str]) -> None:
 
     cib = _read_checkpoint(run, words[0])
     form = _format_to_write(run, "")
-    run.print(write(shown_cib(run, cib) if form == "crm" else cib, form).rstrip("\n"))
+    run.print(write(shown_cib(run, cib), form).rstrip("\n"))
 
 
 @checkpoint.verb("diff", usage="ID [ID | live]", intent=Intent.READS)

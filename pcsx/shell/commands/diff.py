@@ -43,7 +43,7 @@ def compare(run: Run, words: list[str]) -> None:
     after it).
     """
     from pcsx.cib.changes.patch import rebase
-    from pcsx.shell.agents.lookup import private_names
+    from pcsx.shell.agents.secrets import private_names
     from pcsx.shell.preview import change
 
     if len(words) > 2:

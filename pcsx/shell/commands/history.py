@@ -110,7 +110,7 @@ def _difference_lines(run: Run, history: ChangeHistory, record: Record) -> Seque
     """Return what *record* changed, in crm syntax if the previous state can be rebuilt."""
     from pcsx.cib.changes.patch import rebase
     from pcsx.errors import Conflict, Refused
-    from pcsx.shell.agents.lookup import private_names
+    from pcsx.shell.agents.secrets import private_names
     from pcsx.shell.preview import change
 
     try:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final
 from pcsx.cib.editable import unseal
 from pcsx.common.lean import dataclass
 from pcsx.errors import Conflict, PcsxError
-from pcsx.shell.agents.secrets import private_in
+from pcsx.shell.agents.secrets import private_names
 from pcsx.shell.history.changes import format_record, history_of
 from pcsx.shell.preview import change
 
@@ -103,7 +103,7 @@ def _conflict_details(session: Session, present: Cib, names: Collection[str]) ->
     ]
     yield from _format_changes(relevant or records)
     mine, theirs = (session.merged_with(present, mine_wins=wins) for wins in (True, False))
-    private = private_in(session.run, mine) | private_in(session.run, theirs)
+    private = private_names(session.run, theirs, mine)
     if not unseal(mine).same(unseal(theirs)):
         yield "Theirs (-) and yours (+):"
         yield from (f"  {line}" for line in change.difference(theirs, mine, private).lines)

@@ -26,7 +26,7 @@ from pcsx.cib.pacemaker.upgrade import read_document
 from pcsx.cib.properties.options import META
 from pcsx.cib.state.status import bare
 from pcsx.errors import Different, Failed, Finding, Refused
-from pcsx.shell.agents.secrets import private_in
+from pcsx.shell.agents.secrets import private_names
 from pcsx.shell.base.called import is_called
 from pcsx.shell.base.files import read_text
 from pcsx.shell.core.review_facts import pending_change
@@ -116,12 +116,12 @@ class Session:
         brief: bool = False,
     ) -> str:
         """Return the working copy in crm syntax."""
-        private = private_in(self.run, self.base) if masked else ()
+        private = private_names(self.run, self.base, self.document()) if masked else ()
         return show(self.workspace.root, wanted, masked=masked, private=private, brief=brief)
 
     def difference(self) -> str:
         """Return the changes since the last commit, as lines with - and +."""
-        private = private_in(self.run, self.base)
+        private = private_names(self.run, self.base, self.document())
         before = show(unseal(self.base), masked=True, private=private).splitlines()
         after = self.text(masked=True).splitlines()
         import difflib  # slow to load and rarely needed
@@ -308,7 +308,9 @@ class Session:
         if name and is_like(present, desired, name):
             self.run.note(f"Nothing to do: {name} already exists", code="id-exists", subject=name)
             return True
-        if lines := change.difference(present, desired).lines:
+
+        private = private_names(self.run, present, desired)
+        if lines := change.difference(present, desired, private).lines:
             if not self.run.flag("update"):
                 raise Different(name, "\n".join(f"  {line}" for line in lines))
             self.workspace = trial

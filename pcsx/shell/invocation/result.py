@@ -91,7 +91,7 @@ def _specific_codes(error: PcsxError) -> list[str]:
 
 def _difference_and_plan(run: Run, before: Cib) -> tuple[Difference, list[PlanStep]]:
     """Return the difference that all changes made and, in a dry run, the planned actions."""
-    from pcsx.shell.agents.lookup import private_names
+    from pcsx.shell.agents.secrets import private_names
     from pcsx.shell.preview import change
 
     after = run.cib()

@@ -83,10 +83,10 @@ class _DiffBuilder:
         self.lines += marked
 
 
-def difference(old: Cib, new: Cib, private: Collection[str] = ()) -> Difference:
+def difference(old: Cib, new: Cib, private: Collection[str]) -> Difference:
     """Return the difference between two configurations, in crm's language and without secrets.
 
-    *private* has the parameters that agents declare private (`agents.private_names`).
+    *private* has the parameters that agents declare private (`secrets.private_names`).
     """
     if old == new:
         return Difference()

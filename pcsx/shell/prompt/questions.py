@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 from pcsx.common.lean import dataclass
 from pcsx.errors import Finding, PcsxError
-from pcsx.shell.agents.secrets import private_in
+from pcsx.shell.agents.secrets import private_names
 from pcsx.shell.base.asking import choice, line, print_error
 from pcsx.shell.editing.other_authors import catch_up, follow
 from pcsx.shell.preview import change
@@ -36,7 +36,7 @@ class _Proposal:
 
 def _difference(session: Session) -> tuple[str, ...]:
     new = session.document()
-    private = private_in(session.run, session.base) | private_in(session.run, new)
+    private = private_names(session.run, session.base, new)
     return change.difference(session.base, new, private).lines
 
 
