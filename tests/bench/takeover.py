@@ -19,10 +19,19 @@ from pcsx.daemon.controller.controller import Controller
 from pcsx.daemon.controller.past_decisions import Decisions
 from pcsx.daemon.effects import PlanTransition
 from pcsx.daemon.events import Planned
-from pcsx.daemon.ports.controller import MembershipChanged, MulticastOrder, OperationReported
+from pcsx.daemon.ports.controller import (
+    ClaimsCommitted,
+    CommitFact,
+    ControllerEffect,
+    ControllerEvent,
+    MembershipChanged,
+    MulticastOrder,
+    OperationReported,
+)
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.ledger import Admitted, Ledger
 from pcsx.daemon.state.messages import NodeStatus, Orders
+from pcsx.daemon.state.ownership import ClaimsChanged
 from pcsx.daemon.state.records import OpRecord
 from pcsx.daemon.state.takeover_wait import Takeover
 from pcsx.pe import GraphAction, Transition
@@ -39,9 +48,12 @@ DUMMY = ("ocf", "pcsx", "dummy")
 
 
 class Dc:
-    """The DC of three nodes that run *size* resources, one of which is lost."""
+    """The DC of three nodes with *size* resources. One of the nodes is lost.
 
-    def __init__(self, size: int) -> None:
+    With *is_stopped*, no resource is running, so no node's claim holds a start back.
+    """
+
+    def __init__(self, size: int, *, is_stopped: bool = False) -> None:
         config = configuration(3)
         names = [(str(node.id), str(node.name)) for node in config.nodes]
         cib = first_document("bench", "c" * 32, names, properties=(("stonith-enabled", "false"),))
@@ -64,8 +76,9 @@ class Dc:
         self.takeover = Takeover()
         self.takeover.set_stop_rules(stop_rules_of(ledger.replica.cib))
         self.takeover.set_timers(configuration(3))
+        task = "stop" if is_stopped else "start"
         for node in (1, 2, 3):
-            records = tuple(self.record(n, "start") for n in range(size) if n % 3 == node % 3)
+            records = tuple(self.record(n, task) for n in range(size) if n % 3 == node % 3)
             status = NodeStatus(Boot(1, node), 0, (), records, (), (), (), (), 3, 1, 0)
             cluster_state.node_table.take(node, status)
             self.takeover.record_status(node, up_to_date=True)
@@ -106,6 +119,18 @@ class Dc:
             digest="",
         )
 
+    def step(self, event: ControllerEvent) -> list[ControllerEffect]:
+        """Pass *event* to the controller, and commit the claims that it proposes at once."""
+        ledger = self.cluster_state.ledger
+        effects = self.controller.step(event, self.now)
+
+        # The loop also visits the effects that it appends.
+        for effect in effects:
+            if isinstance(effect, CommitFact) and isinstance(effect.fact, ClaimsChanged):
+                ledger.apply(ledger.index + 1, effect.fact)
+                effects += self.controller.step(ClaimsCommitted(), self.now)
+        return effects
+
     def event(self) -> None:
         """Take an event that changes nothing, as most do."""
         self.controller.step(Tick(), self.now)
@@ -125,7 +150,7 @@ class Dc:
             )
             for n in range(1, self.size + 1)
         )
-        effects = self.controller.step(Planned(self.job, Transition(actions)), self.now)
+        effects = self.step(Planned(self.job, Transition(actions)))
         orders = [
             e.message
             for e in effects
@@ -134,7 +159,7 @@ class Dc:
         for each in orders:
             for order in each.orders:
                 record = self.record(order.action, "start", order.action)
-                self.controller.step(OperationReported(each.node, record), self.now)
+                self.step(OperationReported(each.node, record))
         return sum(len(each.orders) for each in orders)
 
 
@@ -148,6 +173,8 @@ def main(sizes: list[int]) -> None:
         for _ in range(100):
             dc.event()
         event_ms = (time.process_time() - began) * 10
+
+        dc = Dc(size, is_stopped=True)
         began = time.process_time()
         assert dc.start_all() == size
         rows.append([size, f"{event_ms:.2f} ms", f"{time.process_time() - began:.2f} s"])

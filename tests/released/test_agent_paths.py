@@ -53,7 +53,8 @@ def test_released_daemon_reaches_each_agent_by_path_and_through_its_fork_server(
     exits, has_forked, missing_files, adapters = json.loads(output)
 
     assert has_forked and missing_files == []
-    assert all(import_module(f"pcsx.services.{name}.adapter").observe for name in adapters)
+    for name in adapters:
+        assert callable(import_module(f"pcsx.services.{name}.adapter").observe)
 
     for call, (code, stdout, stderr) in exits.items():
         type, action = call.split()

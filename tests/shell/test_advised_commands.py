@@ -65,13 +65,13 @@ def plain(line: str) -> list[str]:
     """Return the words of a line as it is typed, without options before the command."""
     words = shlex.split(line.split(">")[0].rstrip("\\ "), comments=True)
     while len(words) > 1 and words[0].startswith("-"):
-        words = words[2 if words[0] in ("-f", "--shadow") else 1 :]
+        words = words[2 if words[0] in ("-f", "--shadow", "--confirmed") else 1 :]
     return words
 
 
 def examples() -> Iterator[tuple[str, str]]:
     """Yield the examples of the help texts and the commands of the pages beside the manual."""
-    for path in sorted((ROOT / "shell/commands").rglob("*.py")):
+    for path in sorted(ROOT.glob("**/commands/**/*.py")):
         for block in re.findall(r"^ +Example.*:\n((?: {8}\S.*\n)+)", path.read_text(), re.M):
             for line in re.findall(r"^ +pcsx ([^{\n]*)$", block, re.M):
                 yield path.stem, line

@@ -36,8 +36,8 @@ def test_an_event_costs_the_same_with_many_resources():
 
 
 def test_starting_many_resources_takes_no_more_work_for_each():
-    few = Dc(50)
-    many = Dc(800)
+    few = Dc(50, is_stopped=True)
+    many = Dc(800, is_stopped=True)
     assert calls_of(many.start_all) / 800 < 1.5 * calls_of(few.start_all) / 50
 
 

@@ -35,13 +35,13 @@ def test_recovery_starts_only_after_the_newest_boot_was_fenced(
 ):
     dc = Dc(1)
     state = dc.cluster_state
-    effects = dc.controller.step(Planned(dc.job, Transition((FENCE, START))), dc.now)
+    effects = dc.step(Planned(dc.job, Transition((FENCE, START))))
     (intent,) = (e.fact for e in effects if isinstance(getattr(e, "fact", None), FenceIntent))
     state.ledger.apply(10, intent)
     dc.controller.step(CaseOpened(10), dc.now)
     state.node_table.gone(LOST, Boot(boot, LOST), ReachReason.SILENCE, 0)
     state.ledger.apply(11, FenceClosed(10, verdict, "", "power", 1, 5, 0))
-    assert bool(of_kind(dc.controller.step(CaseClosed(10), dc.now), Orders)) == starts
+    assert bool(of_kind(dc.step(CaseClosed(10)), Orders)) == starts
 
 
 def test_a_new_dc_does_not_order_again_what_it_heard_to_be_done():

@@ -39,14 +39,14 @@ class Run:
     """A DC that carries out one transition."""
 
     def __init__(self, *actions):
-        self.dc = Dc(4)
+        self.dc = Dc(4, is_stopped=True)
         self.effects = []
         self.orders = {}
         self.plan(*actions)
 
     def step(self, event, later_ms=0):
         self.dc.ms += later_ms
-        self.effects = self.dc.controller.step(event, self.dc.now)
+        self.effects = self.dc.step(event)
         for effect in self.effects:
             if isinstance(effect, MulticastOrder):
                 self.orders |= {order.resource: order for order in effect.message.orders}

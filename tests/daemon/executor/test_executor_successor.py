@@ -32,7 +32,7 @@ def test_guest_that_the_new_agent_finds_is_stopped_by_it():
     rig = handed_over(0)
     assert (rig.records()[-1].agent, rig.records()[-1].rc) == (VM_AGENT, 0)
     rig.obey("stop", agent=VM_AGENT)
-    assert last_call(rig).endswith("vm/__main__.py stop")
+    assert last_call(rig).endswith("vm/agent/__main__.py stop")
 
 
 def test_guest_that_the_new_agent_misses_is_stopped_before_it_counts_as_stopped():

@@ -2,12 +2,9 @@
 
 from __future__ import annotations
 
-from fnmatch import fnmatch
-
 import pytest
 
 from pcsx.readiness.machine import agents
-from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.start_checks import StartCheck
 from pcsx.services.recipes.catalog import RECIPES
 from pcsx.services.recipes.survey import NodeSurvey
@@ -17,29 +14,11 @@ from tests.services.recipes.replicated_recipes_support import (
     PROVIDER,
     REDIS,
     SETTINGS,
+    machine,
 )
 
 DUMP = "/var/lib/redis/dump.rdb"
 SHOP = {"/var/lib/mysql/shop/db.opt": ""}
-
-
-def machine(name: str, files: dict[str, str | None]) -> MachineFacts:
-    """Return a Debian with *files*, which also has the output of queries by their names."""
-    files = {"/etc/os-release": "ID=debian", "host": "192.0.2.1 STREAM"} | files
-    texts = {path: text for path, text in files.items() if text is not None}
-
-    def ask(question: str, about: str):
-        is_directory = any(path.startswith(f"{about}/") for path in texts)
-        kind = "file" if about in texts else "directory" if is_directory else ""
-        return {
-            "path": {"kind": kind, "size": len(texts.get(about, ""))},
-            "paths": [path for path in texts if fnmatch(path, about)],
-            "lines": texts.get(about, "").splitlines(),
-            "program": about,
-            "query": {"status": 0, "out": texts.get(about.partition(" ")[0], ""), "err": ""},
-        }[question]
-
-    return MachineFacts(name, ask)
 
 
 def found(recipe: str, n1: dict, serving: tuple[str, ...] = (), **given: str) -> str:

@@ -101,7 +101,7 @@ def test_a_failed_service_is_not_called_running():
 
 def test_recovery_after_a_failure_is_shown_with_the_resource():
     failure = {"node": "n1", "at": "", "reason": "full", "exit_code": 1, "resource": "db"}
-    failure["interval_ms"] = 10_000
+    failure |= {"interval_ms": 10_000, "outcome": "restarted"}
     db = {"id": "db", "nodes": ["n1"], "failed": False, "pending": ""}
     value = {"resources": [db], "migrations": []}
     for task, followed in (
