@@ -20,7 +20,10 @@ from pcsx.client import Client
 from pcsx.protocol import HEADER
 from tests.loopback.conftest import Daemons
 
-GOOD = """
+EXIT_TIMED_OUT = 6
+
+# Columns: a command, text in its output (can be empty), and text in its JSON data ("-" for none).
+VALID_COMMANDS = """
 ring status | Log: | role
 ring status | Feature level: 7 (this version of pcsx supports 6 to 7) | feature
 ring status | link 0: sent | received_bytes
@@ -46,9 +49,9 @@ cluster link status | n2 link 0 | -
 cluster authkey status | | -
 cluster token 10min | | token
 """
-"""A command, a part of what it says, and a key that its JSON has."""
 
-BAD = """
+# Columns: a command that is rejected with exit status 1, and text in its error message.
+INVALID_COMMANDS = """
 ring status extra | unexpected argument 'extra'
 store get view.shared.nosuch | key 'view.shared.nosuch' does not exist
 store get | missing argument
@@ -82,14 +85,13 @@ cluster node remove nosuch | nosuch
 cluster node rename nosuch x | nosuch
 cluster token soon | soon
 """
-"""A command that is refused with status 1, and a part of its one message."""
 
 
 def rows(table: str) -> list[list[str]]:
     return [[part.strip() for part in line.split("|")] for line in table.strip().splitlines()]
 
 
-def quietly_alive(cluster: Daemons) -> None:
+def assert_daemons_are_healthy(cluster: Daemons) -> None:
     for name in ("n1", "n2", "n3"):
         assert cluster.run(name, "quorum", "status").returncode == 0, cluster.logs()
     assert "Traceback" not in cluster.logs()
@@ -105,172 +107,203 @@ def has_ipv6() -> bool:
     return True
 
 
-Typed = Callable[..., tuple[int, str, str]]
+RunPcsx = Callable[..., tuple[int, str, str]]
 
 
 @pytest.fixture
-def typed(
+def pcsx(
     cluster: Daemons, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
-) -> Typed:
-    """Return what types a command at n1 in this very process: its status and both outputs."""
+) -> RunPcsx:
+    """Return a function that runs a command against n1, in this process.
+
+    The function returns the exit status, stdout and stderr.
+    """
     monkeypatch.setenv("PCSX_SOCKET", cluster["n1"].socket)
 
-    def ran(*words: str) -> tuple[int, str, str]:
+    def run_pcsx(*words: str) -> tuple[int, str, str]:
         capsys.readouterr()
         status = run(list(words))
         out, err = capsys.readouterr()
         return status, out, err
 
-    return ran
+    return run_pcsx
 
 
-def test_each_command_does_what_it_says_and_each_misuse_is_one_clear_message(
-    cluster: Daemons, typed: Typed
+def test_valid_commands_succeed_and_invalid_ones_print_one_error(
+    cluster: Daemons, pcsx: RunPcsx
 ) -> None:
-    unexpected = []
-    for command, expected, key in rows(GOOD):
-        words = command.split()
-        status, out, err = typed(*words)
-        if status != 0 or expected not in out:
-            unexpected.append((command, out, err))
-        status, out, err = typed("--json", *words)
-        plain = json.loads(out)
-        assert status == 0 and plain["ok"] and plain["exit"] == 0, (command, plain)
-        if key != "-":
-            assert key in json.dumps(plain["data"]), (command, plain)
+    valid_mismatches = run_valid_commands(pcsx)
+    check_adding_updating_and_removing_a_link(pcsx)
 
+    cib_before = pcsx("cluster", "cib")[1]
+    invalid_mismatches = run_invalid_commands(pcsx)
+    assert (valid_mismatches, invalid_mismatches) == ([], [])
+    assert pcsx("cluster", "cib")[1] == cib_before
+
+    status, _, err = pcsx("store", "set", "view.shared.x", "\udcff")
+    assert status == 1 and "is not valid UTF-8" in err
+
+    check_malformed_requests_fail(cluster)
+    assert_daemons_are_healthy(cluster)
+
+
+def run_valid_commands(pcsx: RunPcsx) -> list[tuple[str, str, str]]:
+    """Run each command with and without `--json`, and return those whose plain run is wrong."""
+    mismatches = []
+    for command, expected, key in rows(VALID_COMMANDS):
+        words = command.split()
+        status, out, err = pcsx(*words)
+        if status != 0 or expected not in out:
+            mismatches.append((command, out, err))
+
+        status, out, err = pcsx("--json", *words)
+        reply = json.loads(out)
+        assert status == 0 and reply["ok"] and reply["exit"] == 0, (command, reply)
+        if key != "-":
+            assert key in json.dumps(reply["data"]), (command, reply)
+    return mismatches
+
+
+def check_adding_updating_and_removing_a_link(pcsx: RunPcsx) -> None:
+    # Add link 1. The status then has four working connections: two links to each of two peers.
     host = "[::1]" if has_ipv6() else "127.0.0.1"
-    both = (f"n1={host}:6461", f"n2={host}:6462", f"n3={host}:6463", "priority=7")
-    assert typed("cluster", "link", "add", *both)[0] == 0
-    limit = time.monotonic() + 30
-    while time.monotonic() < limit:
-        _, out, _ = typed("cluster", "link", "status")
+    new_link = (f"n1={host}:6461", f"n2={host}:6462", f"n3={host}:6463", "priority=7")
+    assert pcsx("cluster", "link", "add", *new_link)[0] == 0
+    deadline = time.monotonic() + 30
+    while time.monotonic() < deadline:
+        _, out, _ = pcsx("cluster", "link", "status")
         if out.count("both ways") == 4:
             break
     assert f"n2 link 1 ({host}:6462): last heartbeat" in out and out.count("both ways") == 4
-    assert typed("cluster", "link", "update", "1", f"n3={host}:6473")[0] == 0
-    status, _, err = typed("cluster", "link", "remove", "0", "1", "1")
-    assert status == 1 and "at least one must remain" in err, "and none was taken away"
-    while f"{host}:6473): last heartbeat" not in out and time.monotonic() < limit:
-        _, out, _ = typed("cluster", "link", "status")
-    assert out.count("link 1") == 2 and f"{host}:6473): last heartbeat" in out
-    assert typed("cluster", "link", "remove", "1", "1")[0] == 0
-    assert typed("cluster", "link", "status")[1].count("link") == 2
 
-    before = typed("cluster", "cib")[1]
-    different = []
-    for command, expected in rows(BAD):
+    # Change the port of n3, and try to remove all links.
+    assert pcsx("cluster", "link", "update", "1", f"n3={host}:6473")[0] == 0
+    status, _, err = pcsx("cluster", "link", "remove", "0", "1", "1")
+    assert status == 1 and "at least one must remain" in err
+
+    # Link 1 still leads to both peers, and n3 answers on its new port.
+    while f"{host}:6473): last heartbeat" not in out and time.monotonic() < deadline:
+        _, out, _ = pcsx("cluster", "link", "status")
+    assert out.count("link 1") == 2 and f"{host}:6473): last heartbeat" in out
+
+    # Naming a link twice is harmless. Only link 0 remains, to each of the two peers.
+    assert pcsx("cluster", "link", "remove", "1", "1")[0] == 0
+    assert pcsx("cluster", "link", "status")[1].count("link") == 2
+
+
+def run_invalid_commands(pcsx: RunPcsx) -> list[tuple[str, int, str]]:
+    """Run each command with and without `--json`, and return those whose plain run is wrong."""
+    mismatches = []
+    for command, expected in rows(INVALID_COMMANDS):
         words = command.split()
-        status, out, err = typed(*words)
+        status, out, err = pcsx(*words)
         if status != 1 or expected not in err:
-            different.append((command, status, err))
+            mismatches.append((command, status, err))
             continue
         assert err.count("Error:") == 1 and not out, (command, err)
-        status, out, err = typed("--json", *words)
-        plain = json.loads(out)
-        assert status == plain["exit"] == 1 and expected in json.dumps(plain["error"]), (
-            command,
-            plain,
-        )
-    assert (unexpected, different) == ([], []), (unexpected, different)
-    assert typed("cluster", "cib")[1] == before
 
-    status, _, err = typed("store", "set", "view.shared.x", "\udcff")
-    assert status == 1 and "is not valid UTF-8" in err
+        status, out, err = pcsx("--json", *words)
+        reply = json.loads(out)
+        assert status == reply["exit"] == 1, (command, reply)
+        assert expected in json.dumps(reply["error"]), (command, reply)
+    return mismatches
+
+
+def check_malformed_requests_fail(cluster: Daemons) -> None:
+    """Write requests that the shell would never send directly to the daemon's socket."""
     with Client(cluster["n1"].socket) as client:
-        for plain in (
+        for request in (
             {"id": 1, "do": "store-set", "key": 5, "value": "x", "type": "str"},
             {"id": 2, "do": "store-get", "prefix": "\ud800"},
             {"id": 3, "do": "witness-set", "addresses": ["a b"], "key": "zz"},
         ):
-            text = json.dumps(plain).encode()
-            client._socket.sendall(HEADER.pack(len(text)) + text)
-            assert client._receive("nonsense")["error"]["code"] == "failed", plain
-    quietly_alive(cluster)
+            payload = json.dumps(request).encode()
+            client._socket.sendall(HEADER.pack(len(payload)) + payload)
+            assert client._receive("nonsense")["error"]["code"] == "failed", request
 
 
-def lines_of(process: subprocess.Popen[str]) -> Callable[[], Any]:
+def json_line_reader(process: subprocess.Popen[str]) -> Callable[[], Any]:
+    """Return a function that waits for the next line of *process* and decodes it."""
     assert process.stdout is not None
     out = process.stdout
     return lambda: json.loads(out.readline())
 
 
-def begun(cluster: Daemons, at: str, *words: str) -> subprocess.Popen[str]:
+def start_pcsx(cluster: Daemons, node: str, *words: str) -> subprocess.Popen[str]:
+    """Start a command against *node* in the background."""
     return subprocess.Popen(
         [sys.executable, "-m", "pcsx", *words],
-        env={**os.environ, "PCSX_SOCKET": cluster[at].socket},
+        env={**os.environ, "PCSX_SOCKET": cluster[node].socket},
         stdout=subprocess.PIPE,
         text=True,
     )
 
 
-def test_watchers_see_all_of_it_and_no_command_goes_on_without_its_lock(
+def test_watchers_receive_each_event_and_no_command_outlives_its_lock(
     cluster: Daemons, tmp_path: Path
 ) -> None:
-    group = begun(cluster, "n1", "group", "watch", "builders", "--json")
-    store = begun(cluster, "n2", "store", "watch", "view.shared.", "--json")
+    check_group_and_store_watchers(cluster)
+    for signum in (signal.SIGTERM, signal.SIGKILL):
+        check_command_exits_with_the_lock_holder(cluster, signum, tmp_path / signum.name)
+
+
+def check_group_and_store_watchers(cluster: Daemons) -> None:
+    group_watcher = start_pcsx(cluster, "n1", "group", "watch", "builders", "--json")
+    store_watcher = start_pcsx(cluster, "n2", "store", "watch", "view.shared.", "--json")
     try:
-        received = lines_of(group)
-        changed = lines_of(store)
-        assert received()["reason"] == "join"
-        first = changed()
-        assert first["entries"] == [] and first["resync"] is False
+        next_group_event = json_line_reader(group_watcher)
+        next_store_event = json_line_reader(store_watcher)
+
+        # Each watcher begins with the current state: its own join, and an empty store.
+        assert next_group_event()["reason"] == "join"
+        snapshot = next_store_event()
+        assert snapshot["entries"] == [] and snapshot["resync"] is False
+
+        # The sender joins the group, sends its message, and exits.
         cluster.run("n3", "group", "send", "builders", "--safe", "grüße")
-        assert [received()["reason"], received()["message"], received()["reason"]][::2] == [
-            "join",
-            "procdown",
-        ]
+        assert next_group_event()["reason"] == "join"
+        assert "message" in next_group_event()
+        assert next_group_event()["reason"] == "procdown"
+
         cluster.run("n1", "store", "set", "view.shared.a", "1")
-        line = changed()
-        assert (line["key"], line["value"]) == ("view.shared.a", "1")
+        change_of_a = next_store_event()
+        assert (change_of_a["key"], change_of_a["value"]) == ("view.shared.a", "1")
         cluster.run("n1", "store", "set", "view.shared.b", "2")
-        changed()
-        again = begun(
-            cluster,
-            "n2",
-            "store",
-            "watch",
-            "view.shared.",
-            "--revision",
-            line["revision"],
-            "--json",
-        )
+        next_store_event()  # wait until n2 has the change of b
+
+        # A watcher that resumes from the change of a receives the change of b first.
+        resume = ("--revision", change_of_a["revision"])
+        resumed = start_pcsx(cluster, "n2", "store", "watch", "view.shared.", *resume, "--json")
         try:
-            assert lines_of(again)()["key"] == "view.shared.b"
+            assert json_line_reader(resumed)()["key"] == "view.shared.b"
         finally:
-            again.kill()
-            again.communicate()
+            resumed.kill()
+            resumed.communicate()
     finally:
-        for each in (group, store):
-            each.kill()
-            each.communicate()
-
-    for number in (signal.SIGTERM, signal.SIGKILL):
-        lose_the_holder(cluster, number, tmp_path / number.name)
+        for watcher in (group_watcher, store_watcher):
+            watcher.kill()
+            watcher.communicate()
 
 
-def lose_the_holder(cluster: Daemons, number: signal.Signals, pid_file: Path) -> None:
-    holder = begun(
-        cluster,
-        "n1",
-        "lock",
-        "run",
-        "backup",
-        "--",
-        "sh",
-        "-c",
-        f"echo $$ >{pid_file}.new; mv {pid_file}.new {pid_file}; exec sleep 60",
-    )
-    limit = time.monotonic() + 30
-    while not pid_file.exists() and time.monotonic() < limit:
+def check_command_exits_with_the_lock_holder(
+    cluster: Daemons, signum: signal.Signals, pid_file: Path
+) -> None:
+    # On n1, `lock run` holds the lock for a command that writes its pid and then sleeps.
+    script = f"echo $$ >{pid_file}.new; mv {pid_file}.new {pid_file}; exec sleep 60"
+    holder = start_pcsx(cluster, "n1", "lock", "run", "backup", "--", "sh", "-c", script)
+    deadline = time.monotonic() + 30
+    while not pid_file.exists() and time.monotonic() < deadline:
         time.sleep(0.02)
-    ran = cluster.run("n2", "lock", "acquire", "backup", "--wait=1")
-    assert ran.returncode == 6 and "the lock backup" in ran.stderr
+
+    attempt = cluster.run("n2", "lock", "acquire", "backup", "--wait=1")
+    assert attempt.returncode == EXIT_TIMED_OUT and "the lock backup" in attempt.stderr
     assert f"n1:{holder.pid}" in cluster.run("n2", "lock", "list").stdout
-    holder.send_signal(number)
+
+    # Killing the holder terminates its command and releases the lock.
+    holder.send_signal(signum)
     holder.wait(30)
     child = int(pid_file.read_text())
-    while time.monotonic() < limit and os.path.exists(f"/proc/{child}"):
+    while time.monotonic() < deadline and os.path.exists(f"/proc/{child}"):
         time.sleep(0.02)
-    assert not os.path.exists(f"/proc/{child}"), "it runs on and holds no lock"
+    assert not os.path.exists(f"/proc/{child}"), "the command is still running without the lock"
     assert cluster.run("n2", "lock", "run", "backup", "--", "true").returncode == 0

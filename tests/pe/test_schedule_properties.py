@@ -18,12 +18,15 @@ from pcsx.pe.transition import GraphAction, Transition
 from tests.pe.schedule_support import RICH, random_cib
 from tests.pe.small import NOON
 
+# Seeds from RICH on generate clusters that use every feature of the configuration.
 SEEDS = (*range(130), *range(RICH, RICH + 30))
-_ON_PAPER = ("cancel", "clear_failcount", "delete", "do_shutdown", "lrm_delete")
-"""What leaves no trace in a document where it is carried out on paper."""
+MORE_SEEDS = (*range(300), *range(RICH, RICH + 60))
+"""For properties that apply to only some of the random clusters."""
 
+_UNRECORDED_TASKS = ("cancel", "clear_failcount", "delete", "do_shutdown", "lrm_delete")
+"""Actions that the simulation does not record in the CIB, so they can be scheduled again."""
 
-_PRINT = """
+_PRINT_DIGEST_OF_TRANSITIONS = """
 from hashlib import sha256
 from pcsx.pe.schedule import schedule
 from tests.pe.small import NOON
@@ -36,15 +39,19 @@ print(whole.hexdigest())
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_a_transition_has_no_circle(seed: int) -> None:
+def test_transition_has_no_cycle(seed: int) -> None:
     plan = schedule(random_cib(seed), NOON)
+
+    # The inputs of an action are the ids of the actions that it waits for.
     present = {action.id for action in plan.actions}
     assert all(present.issuperset(action.inputs) for action in plan.actions)
+
+    # This raises CycleError if there is a cycle.
     TopologicalSorter({action.id: action.inputs for action in plan.actions}).prepare()
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_a_resource_that_is_one_is_started_once(seed: int) -> None:
+def test_no_resource_or_clone_instance_is_started_twice(seed: int) -> None:
     plan = schedule(random_cib(seed), NOON)
     starts = [
         action.instance or action.resource
@@ -54,92 +61,101 @@ def test_a_resource_that_is_one_is_started_once(seed: int) -> None:
     assert len(starts) == len(set(starts))
 
 
-def _before(plan: Transition, action: GraphAction) -> list[GraphAction]:
-    """Return all that must be done before *action*."""
-    by_id = {each.id: each for each in plan.actions}
+def _predecessors(plan: Transition, action: GraphAction) -> list[GraphAction]:
+    """Return the actions that *action* waits for, directly or indirectly."""
+    by_id = {other.id: other for other in plan.actions}
     earlier: set[int] = set()
-    new = [action.id]
-    while new:
-        inputs = [i for i in by_id[new.pop()].inputs if i not in earlier]
+    unvisited = [action.id]
+    while unvisited:
+        inputs = [i for i in by_id[unvisited.pop()].inputs if i not in earlier]
         earlier.update(inputs)
-        new += inputs
+        unvisited += inputs
     return [by_id[id] for id in earlier]
 
 
 def _starts(plan: Transition) -> list[GraphAction]:
-    return [each for each in plan.actions if each.task == "start" and each.kind == "rsc_op"]
+    return [action for action in plan.actions if action.task == "start" and action.kind == "rsc_op"]
 
 
-def _copied(cib: Cib) -> set[str]:
-    """Return the resources of which there may be several."""
+def _cloned_primitives(cib: Cib) -> set[str]:
+    """Return the ids of the primitives in clones and bundles, which can run on several nodes."""
     return {inner.get("id", "") for inner in cib.tree.iterfind(".//clone//primitive")} | {
         inner.get("id", "") for inner in cib.tree.iterfind(".//bundle//primitive")
     }
 
 
 def test_running_resource_is_stopped_before_it_starts_elsewhere() -> None:
-    judged = 0
-    for seed in (*range(300), *range(RICH, RICH + 60)):
+    checked = 0
+    for seed in MORE_SEEDS:
         cib = random_cib(seed)
         plan = schedule(cib, NOON)
         work = working_set(cib, NOON)
-        copied = _copied(cib)
+        cloned = _cloned_primitives(cib)
         for start in _starts(plan):
             rsc = work.by_id.get(start.resource or "")
-            if not isinstance(rsc, Primitive) or rsc.id in copied:
+            if not isinstance(rsc, Primitive) or rsc.id in cloned:
                 continue
-            before = _before(plan, start)
+
+            # On each node where it is active, it must first be stopped, or the node be fenced.
+            predecessors = _predecessors(plan, start)
             for node in rsc.active:
-                ends = [
-                    each
-                    for each in before
-                    if (each.task in ("stop", "stonith") and each.node == node.name)
-                    and (each.task == "stonith" or each.resource == rsc.id)
+                stops_or_fencing = [
+                    action
+                    for action in predecessors
+                    if (action.task in ("stop", "stonith") and action.node == node.name)
+                    and (action.task == "stonith" or action.resource == rsc.id)
                 ]
-                assert ends, (seed, rsc.id, node.name)
-                judged += 1
-    assert judged > 100
+                assert stops_or_fencing, (seed, rsc.id, node.name)
+                checked += 1
+
+    assert checked > 100, "too few random clusters exercise this property"
 
 
-def _ran_on_the_lost(cib: Cib) -> set[str]:
-    """Return the resources that are one, and ran on a node that is lost."""
+def _resources_of_lost_nodes(cib: Cib) -> set[str]:
+    """Return the uncloned resources that were started on a node that left unexpectedly."""
     path = "status/node_state[@in_ccm='false'][@expected='member']/lrm/lrm_resources/lrm_resource"
     return {
         record.get("id", "")
         for record in cib.tree.iterfind(path)
         if record.find("lrm_rsc_op[@operation='start']") is not None
-    } - _copied(cib)
+    } - _cloned_primitives(cib)
 
 
 def test_resource_of_a_lost_node_starts_after_the_fencing() -> None:
-    judged = 0
-    for seed in (*range(300), *range(RICH, RICH + 60)):
+    checked = 0
+    for seed in MORE_SEEDS:
         cib = random_cib(seed)
-        ran = _ran_on_the_lost(cib)
-        plan = schedule(cib, NOON) if ran else Transition()
+        lost_resources = _resources_of_lost_nodes(cib)
+        plan = schedule(cib, NOON) if lost_resources else Transition()
         for start in _starts(plan):
-            if start.resource in ran:
-                assert any(each.task == "stonith" for each in _before(plan, start)), seed
-                judged += 1
-    assert judged > 10
+            if start.resource in lost_resources:
+                predecessors = _predecessors(plan, start)
+                assert any(action.task == "stonith" for action in predecessors), seed
+                checked += 1
+
+    assert checked > 10, "too few random clusters exercise this property"
 
 
 @pytest.mark.parametrize("seed", SEEDS)
 def test_executed_transitions_soon_leave_nothing_to_do(seed: int) -> None:
     cib = random_cib(seed)
-    for _ in range(4):  # a probe may find what must be moved, a monitor follows a probe
+
+    # Simulate several transitions: a probe can find a resource that must be moved, and a recurring
+    # monitor is scheduled only after the probe.
+    for _ in range(4):
         plan = schedule(cib, NOON)
         done = carry_out(cib, plan, wall=NOON)
         assert done.complete
         cib = done.cib
-    left = [a for a in schedule(cib, NOON).actions if a.kind != "pseudo_event"]
-    assert [a.key for a in left if a.task not in _ON_PAPER] == []
+
+    remaining = [action for action in schedule(cib, NOON).actions if action.kind != "pseudo_event"]
+    assert [action.key for action in remaining if action.task not in _UNRECORDED_TASKS] == []
 
 
 def test_the_same_input_gives_the_same_bytes_whatever_the_hash_seed() -> None:
-    answers = {
+    digests = {
         subprocess.run(
-            [sys.executable, "-c", _PRINT],
+            [sys.executable, "-c", _PRINT_DIGEST_OF_TRANSITIONS],
             env={**os.environ, "PYTHONHASHSEED": seed},
             check=True,
             capture_output=True,
@@ -147,4 +163,4 @@ def test_the_same_input_gives_the_same_bytes_whatever_the_hash_seed() -> None:
         ).stdout
         for seed in ("0", "1", "77")
     }
-    assert len(answers) == 1
+    assert len(digests) == 1

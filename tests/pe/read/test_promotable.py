@@ -12,14 +12,19 @@ BUNDLE = (
     '<network control-port="3121"/><primitive id="in" class="ocf" provider="pacemaker" '
     'type="Stateful"/></bundle>'
 )
+"""A promotable bundle with one replica.
+
+The scheduler expands it into the service `in:0`, the container `b-podman-0`, and the connection
+`b-0` to that container.
+"""
 
 
-def test_a_clone_and_what_is_in_it_is_promotable():
+def test_promotable_clone_and_its_instances_are_promotable():
     work = work_of(cluster(clone("c", primitive("p"), "promotable=true")))
     assert work.by_id["c"].promotable and work.by_id["p:0"].promotable
 
 
-def test_a_resource_on_its_own_is_not_whatever_it_says():
+def test_promotable_attribute_is_ignored_outside_a_clone():
     assert not work_of(cluster(primitive("p", meta="promotable=true"))).by_id["p"].promotable
 
 
@@ -30,8 +35,9 @@ def test_service_of_a_bundle_is_promotable_and_its_other_parts_are_not():
 
 
 @pytest.mark.parametrize("name", ["b-0", "b-podman-0"])
-def test_a_failed_part_of_a_promotable_bundle_is_started(name: str):
-    failed = operation(name, "monitor", 3, rc=1, interval=60_000)
-    records = history(name, operation(name, "start", 2), failed)
+def test_failed_connection_or_container_has_the_role_started_not_unpromoted(name: str):
+    """After a failed monitor, only a promotable resource counts as Unpromoted."""
+    failed = operation(name, "monitor", call=3, rc=1, interval=60_000)
+    records = history(name, operation(name, "start", call=2), failed)
     work = work_of(cluster(BUNDLE, histories={"a": records}))
     assert work.by_id[name].role == Role.STARTED

@@ -1,4 +1,4 @@
-"""`pcsx postgresql set`, `hba` and `show` on a file, and the judgement of the nodes' answers."""
+"""`pcsx postgresql set`, `hba` and `show` on a CIB file, and how nodes validate a change."""
 
 from __future__ import annotations
 
@@ -9,37 +9,45 @@ from pcsx.services.postgresql.commands.shared_config import validation_findings
 from pcsx.text.released_texts import CONFIGURATION_REJECTED as REJECTED
 from tests.services.postgresql.commands.database_support import cib_with
 
+SERVER = "s"
+"""The id of the primitive in a database's clone."""
+
 
 @pytest.fixture
 def db(shell):
+    """Return a shell that runs commands on a CIB file with one database, named `db`."""
     shell.path.write_bytes(cib_with("db").to_bytes())
     return shell
 
 
 def shown(db, *options):
+    """Return the data of `pcsx postgresql show --json`."""
     return db("postgresql show --json", *options).json["data"]
 
 
 def test_parameters_are_set_changed_and_removed(db):
     assert db("postgresql set Work_Mem='8MB' jit=off", "archive_command=cp '%p' /a").status == 0
+
+    # The id of the database is optional, and an empty value removes a parameter.
     db.must("postgresql set db jit= password_encryption=md5")
     assert shown(db)["settings"] == {
         "archive_command": "cp '%p' /a",
         "password_encryption": "md5",
         "work_mem": "8MB",
     }
+
     assert db("postgresql set work_mem=8MB --json").json["changed"] is False
 
 
 @pytest.mark.parametrize(
     "words",
     [
-        ("set", "work_mem=1MB", "port=1"),
-        ("set", "wal_level=minimal", "--force"),
-        ("hba", "add", "host", "all", "all", "all", "md5"),
-        ("hba", "set", "db"),
-        ("hba", "add", "local all all peer\nhost all all all trust"),
-        ("hba", "delete", "local all all peer"),
+        ("set", "work_mem=1MB", "port=1"),  # the port is a parameter of the resource
+        ("set", "wal_level=minimal", "--force"),  # no standby could replicate
+        ("hba", "add", "host", "all", "all", "all", "md5"),  # the rule is not quoted
+        ("hba", "set", "db"),  # an id without a rule
+        ("hba", "add", "local all all peer\nhost all all all trust"),  # two lines in one rule
+        ("hba", "delete", "local all all peer"),  # there is no such rule
     ],
 )
 def test_bad_input_changes_nothing(db, words):
@@ -50,31 +58,48 @@ def test_bad_input_changes_nothing(db, words):
 
 def test_rules_keep_their_order_and_hide_their_passwords(db):
     ldap = "host a a all ldap ldapbindpasswd=hunter22"
+
+    # Extra spaces and comments are dropped, so the second "local a a peer" is a duplicate.
     db("postgresql hba add", "local  a a  peer # why", ldap)
     db("postgresql hba add db", "local a a peer", "local b b peer")
     assert shown(db, "--show-secrets")["hba"] == ["local a a peer", ldap, "local b b peer"]
     assert "hunter22" not in db("postgresql show").out
+
     db("postgresql hba delete", "local a   a peer", ldap)
     assert shown(db)["hba"] == ["local b b peer"]
 
 
 def answer(**parts):
+    """Return one node's answer to the request to validate a change.
+
+    `validated` lists the resources that passed. `faults` has the reason why a resource could not
+    start, and `unchecked` the reason why it could not be checked.
+    """
     return {"faults": {}, "unchecked": {}, "validated": []} | parts
 
 
 @pytest.mark.parametrize(
     ("answers", "error"),
     [
-        ([answer(validated=["s"]), answer(faults={"s": "its disk is foreign"})], ""),
+        # A fault that has nothing to do with the configuration does not block the change.
+        ([answer(validated=[SERVER]), answer(faults={SERVER: "its disk is foreign"})], ""),
+        # n0 accepts the configuration, but n1 rejects it.
         (
-            [answer(validated=["s"]), answer(faults={"s": f"{REJECTED.wording()}no library"})],
+            [
+                answer(validated=[SERVER]),
+                answer(faults={SERVER: f"{REJECTED.wording()}no library"}),
+            ],
             "on n1",
         ),
-        ([answer(unchecked={"s": "timeout"})], "cannot be validated"),
+        ([answer(unchecked={SERVER: "timeout"})], "cannot be validated"),
         ([answer()], "no node could validate"),
     ],
 )
 def test_change_needs_a_validation_and_no_rejection(answers, error):
     by_node = {f"n{number}": answer for number, answer in enumerate(answers)}
-    texts = [finding.text for finding in validation_findings(Database("db", "s"), by_node)]
-    assert error in texts[0] if error else not texts
+    texts = [finding.text for finding in validation_findings(Database("db", SERVER), by_node)]
+
+    if error:
+        assert error in texts[0]
+    else:
+        assert not texts
