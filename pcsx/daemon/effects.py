@@ -11,6 +11,7 @@ membership and messaging layer, and the *ledger* is the replicated state that th
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from dataclasses import field
 from datetime import datetime
 
 from pcsx.agents.invoke import Host
@@ -159,6 +160,8 @@ class CheckStarts:
     resources: tuple[str, ...] = ()
     read_committed: Callable[[], Cib] | None = None
     """Set with *resources* if *read* returns a CIB not yet committed (`readiness.prechecks`)."""
+    config_key: bytes = field(default=b"", repr=False)
+    """The key for the digests of configuration files; empty below feature level 7."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,15 +1,55 @@
 """Compare how a service is set up on each node, to detect configuration drift.
 
 A web server passes its configuration test even if a site, its document root or a valid certificate
-is missing. Only a comparison with the other nodes shows whether that is a mistake. The input is
-each node's readiness report, by node name.
+is missing, and any program starts with an outdated password. Only a comparison with the other nodes
+shows that. The input is each node's readiness report, by node name.
 """
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterator, Mapping, Sequence
+from typing import Final, NamedTuple
 
-from pcsx.readiness.model import StartReport
+from pcsx.readiness.model import ConfigDigests, StartReport
+from pcsx.text.listing import listed
+
+COMPARE_FILES: Final = "pcsx-compare-files"
+"""The meta attribute that lists further files and directories to compare."""
+IGNORE_FILES: Final = "pcsx-ignore-files"
+"""The meta attribute with patterns for the paths that may differ."""
+_PATHS_SHOWN: Final = 3
+
+
+class Drift(NamedTuple):
+    """The *paths* of *resource* that differ between *node* and the node *reference*.
+
+    There are no *paths* if the two reports cannot be compared, as during a key rotation.
+    """
+
+    resource: str
+    node: str
+    reference: str
+    paths: tuple[str, ...]
+    ignored: tuple[str, ...]
+    """The differences that have been accepted before."""
+
+    @property
+    def text(self) -> str:
+        """The difference, and how to resolve it."""
+        if not self.paths:
+            return f"its configuration has not been compared with that on {self.reference} yet"
+
+        shown = [*self.paths[:_PATHS_SHOWN]]
+        accepted = shlex.quote(",".join((*self.ignored, *shown)))
+        if more := len(self.paths) - len(shown):
+            shown.append(f"{more} more")
+        verb = "is" if len(self.paths) == 1 else "are"
+        return (
+            f"{listed(shown)} {verb} not the same as on {self.reference}. Copy the right version "
+            "to all nodes, or accept the difference with "
+            f"pcsx resource meta {self.resource} {IGNORE_FILES}={accepted}"
+        )
 
 
 def find_defects(reports: Mapping[str, StartReport]) -> Iterator[tuple[str, str, str]]:
@@ -28,22 +68,55 @@ def find_defects(reports: Mapping[str, StartReport]) -> Iterator[tuple[str, str,
                     yield resource, node, text
 
 
-def find_drift(
-    reports: Mapping[str, StartReport], resource: str, standby: str, active: Sequence[str]
-) -> str:
-    """Return an *active* node whose configuration differs from that of *standby*, or "".
+def find_drift(reports: Mapping[str, StartReport]) -> Iterator[Drift]:
+    """Yield each node whose configuration of a resource differs from that of the active node.
 
-    Nodes may differ on purpose, so a difference is accepted if the standby has been tested since
-    the last change on the active node.
+    While the resource is not running, the first node by name is the reference.
     """
-    standby_setup = reports[standby]["setups"].get(resource)
-    if not standby_setup or not standby_setup["checksum"]:
-        return ""
-    tested_s = reports[standby]["tested"].get(resource, 0)
-    for node in active:
-        setup = reports[node]["setups"].get(resource) if node in reports else None
-        if setup is None or setup["checksum"] in ("", standby_setup["checksum"]):
+    by_resource: dict[str, dict[str, ConfigDigests]] = {}
+    for node, report in sorted(reports.items()):
+        for resource, config in report.get("configs", {}).items():
+            by_resource.setdefault(resource, {})[node] = config
+
+    for resource, configs in by_resource.items():
+        active = [node for node, config in configs.items() if config["is_running"]]
+        reference = (active or [*configs])[0]
+        for node, config in configs.items():
+            ignored = tuple(config["ignored"])
+            if config["basis"] != configs[reference]["basis"]:
+                yield Drift(resource, node, reference, (), ignored)
+            elif paths := _differing_paths(config, configs[reference]):
+                yield Drift(resource, node, reference, paths, ignored)
+
+
+def _differing_paths(own: ConfigDigests, reference: ConfigDigests) -> tuple[str, ...]:
+    paths: set[str] = set()
+    # A source that only one node lists is no difference. A rule may give that node another file,
+    # or the source may be on storage that is mounted only there.
+    for source in own["sources"].keys() & reference["sources"].keys():
+        ours = own["sources"][source]
+        theirs = reference["sources"][source]
+        if ours.total == theirs.total:
             continue
-        if tested_s <= setup["changed_s"]:
-            return node
-    return ""
+        if ours.files is None or theirs.files is None:
+            paths.add(source)
+        else:
+            paths.update(path for path, _ in ours.files.items() ^ theirs.files.items())
+    return tuple(sorted(paths))
+
+
+def limit_listings(configs: Mapping[str, ConfigDigests], files_max: int) -> None:
+    """Keep the digests of at most *files_max* single files in *configs*, small sources first.
+
+    The other sources are still compared, but a warning names only their directory.
+    """
+    listings = [
+        (len(digest.files or ()), resource, source)
+        for resource, config in configs.items()
+        for source, digest in config["sources"].items()
+    ]
+    for count, resource, source in sorted(listings):
+        files_max -= count
+        if files_max < 0:
+            sources = configs[resource]["sources"]
+            sources[source] = sources[source]._replace(files=None)

@@ -26,11 +26,30 @@ class ServiceSetup(TypedDict):
     """How a resource is set up on one node, for the comparison with the other nodes."""
 
     checksum: str
-    """A checksum of the server's configuration and included files; empty if it is not compared."""
     changed_s: int
-    """When a file of that configuration last changed."""
+    """These two are empty and 0 since 0.7, which has `ConfigDigests`. 0.6 requires the keys."""
     defects: list[str]
     """A sentence for each problem that would keep the running service from working."""
+
+
+class SourceDigest(NamedTuple):
+    """The keyed digests of a configuration file or directory."""
+
+    total: str
+    """The digest of all its files; empty if it has none."""
+    files: dict[str, str] | None
+    """The digest of each file, by path; None if the report has no room for them."""
+
+
+class ConfigDigests(TypedDict):
+    """The configuration of a resource on one node, for `drift`."""
+
+    is_running: bool
+    basis: str
+    """A digest of the key and of `ignored`. Only digests with the same basis are comparable."""
+    ignored: list[str]
+    """The patterns for the paths that may differ."""
+    sources: dict[str, SourceDigest]
 
 
 class FileTraits(NamedTuple):
@@ -84,7 +103,10 @@ class StartReport(TypedDict):
     validated: list[str]
     """The resources whose agent has passed `validate-all`."""
     files: dict[str, dict[str, str]]
-    """The checksum of each file in a parameter, by `PARAMETER=PATH`; empty if it does not exist."""
+    """Whether each file in a parameter exists, by `PARAMETER=PATH`; empty if it does not.
+
+    Below feature level 7, a configuration file has its checksum here.
+    """
     setups: dict[str, ServiceSetup]
     tested: dict[str, int]
     """When the resource last ran successfully on the node."""
@@ -92,6 +114,8 @@ class StartReport(TypedDict):
     """Why the node could not send an alert, by alert id."""
     used: NotRequired[dict[str, UsedPaths]]
     """Since 0.5."""
+    configs: NotRequired[dict[str, ConfigDigests]]
+    """Since feature level 7."""
     disconnected: NotRequired[dict[str, str]]
     """The interface of each virtual IP that is running on the node without a carrier; since 0.5."""
     everywhere: NotRequired[list[str]]

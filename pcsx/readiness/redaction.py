@@ -10,6 +10,7 @@ from collections.abc import Collection
 from typing import Final
 
 from pcsx.common.health import AgentHealth
+from pcsx.readiness.drift import find_drift
 from pcsx.readiness.model import (
     DeadLink,
     DownService,
@@ -20,7 +21,7 @@ from pcsx.readiness.model import (
     StartReport,
     UncontrolledCopy,
 )
-from pcsx.readiness.reports import KINDS, empty_report
+from pcsx.readiness.reports import KINDS, RISKS, UNCHECKED, empty_report
 
 _HIDDEN: Final = "only an administrator can see the reason"
 
@@ -31,12 +32,18 @@ def without_details(facts: ReadinessFacts, readable: Collection[str]) -> Readine
     hidden_health = AgentHealth(_HIDDEN, "warning").line
     name = redactor.visible_name
     forecast = facts["forecast"]
+
+    reports = {node: redactor.redact_report(report) for node, report in facts["readiness"].items()}
+    # The redacted reports have neither paths nor digests, so they get the result of the comparison.
+    for drift in find_drift(facts["readiness"]):
+        report = reports[drift.node]
+        reasons = report[RISKS] if drift.paths else report[UNCHECKED]
+        reasons.setdefault(name(drift.resource), _HIDDEN)
+
     return {
         **facts,
         "nodes": [*map(_redact_node, facts["nodes"])],
-        "readiness": {
-            node: redactor.redact_report(report) for node, report in facts["readiness"].items()
-        },
+        "readiness": reports,
         "forecast": None if forecast is None else redactor.redact_forecast(forecast),
         "failed_moves": {node: [*map(name, ids)] for node, ids in facts["failed_moves"].items()},
         "extra_copies": [UncontrolledCopy(name(id), node) for id, node in facts["extra_copies"]],

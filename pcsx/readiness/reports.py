@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping
 from typing import Final, Literal, NamedTuple
 
-from pcsx.readiness.drift import find_defects
+from pcsx.readiness.drift import find_defects, find_drift
 from pcsx.readiness.model import RemarkKind, StartReport
 from pcsx.text.listing import listed
 
@@ -30,6 +30,8 @@ LATE: Final = "late"
 FAILED: Final = "failed"
 FATAL: Final = "fatal"
 """The severities of a failure. After a `FATAL` start, the scheduler tries no other node."""
+EXISTS: Final = "exists"
+"""The entry in a report's `files` for a file that exists, and has no checksum there."""
 _DISPLAY_ORDER: Final = (FAULTS, RISKS, LATE, UNCHECKED, INVALID)
 
 
@@ -85,6 +87,11 @@ def collect_remarks(reports: Mapping[str, StartReport]) -> list[Remark]:
         reasons.setdefault(key, why)
     for resource, node, why in find_defects(reports):
         reasons.setdefault((RISKS, resource, node), why)
+    for drift in find_drift(reports):
+        # A node that cannot start the resource has a more precise reason already.
+        if (FAULTS, drift.resource, drift.node) not in reasons:
+            drift_kind: RemarkKind = RISKS if drift.paths else UNCHECKED
+            reasons.setdefault((drift_kind, drift.resource, drift.node), drift.text)
     nodes_by_problem: dict[tuple[RemarkKind, str, str], list[str]] = {}
     for (kind, resource, node), why in sorted(reasons.items()):
         nodes_by_problem.setdefault((kind, resource, why), []).append(node)
@@ -151,6 +158,7 @@ def _compare_files(
         if present:
             for node in checksum_by_node.keys() - present.keys():
                 yield (FAULTS, resource, node), f"the file {file} does not exist"
-        if len(set(present.values())) > 1:
+        # The nodes stop reporting checksums here one by one, once feature level 7 is active.
+        if len(set(present.values()) - {EXISTS}) > 1:
             for node in present:
                 yield (RISKS, resource, node), f"the file {file} differs between these nodes"

@@ -17,8 +17,9 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Final, Protocol, TypeVar
 
 from pcsx.common.checksums import checksum_of
+from pcsx.readiness.drift import limit_listings
 from pcsx.readiness.endpoints import Listeners, find_endpoints
-from pcsx.readiness.model import StartReport, UsedPaths
+from pcsx.readiness.model import ConfigDigests, StartReport, UsedPaths
 from pcsx.readiness.reports import (
     EXCUSED,
     FAILED,
@@ -45,6 +46,8 @@ RESULTS_MAX: Final = 200
 """The maximum number of resources in each large table of a report, which must fit into a node's
 status. `validated`, `severities`, `tested` and `disconnected` have short entries, and are complete.
 """
+_LISTED_FILES_MAX: Final = 1000
+"""The maximum number of configuration files that a report lists one by one."""
 _SEVERITIES: Final = (
     FATAL,  # a start would fail, and the scheduler would then try no other node
     FAILED,  # a start would fail
@@ -71,6 +74,11 @@ class ResourceChecker(Protocol):
 
     def describe_paths(self, examined: Examination, paths: UsedPaths) -> Iterator[CheckRemark]:
         """Add the resource's disks and files to *paths*, and report a hung or wrong disk."""
+
+    def digest_config(
+        self, examined: Examination, activity: Activity, configs: dict[str, ConfigDigests]
+    ) -> Iterator[CheckRemark]:
+        """Add the resource's configuration to *configs*, and report what could not be read."""
 
 
 def run_round(
@@ -103,6 +111,7 @@ class _Round:
         self._is_run_directory_full = is_run_directory_full
         self._report = empty_report()
         self._used_paths: dict[str, UsedPaths] = {}
+        self._configs: dict[str, ConfigDigests] = {}
         # For the next round's `CheckCache`:
         self._examinations: dict[str, Examination] = {}
         self._validated_checks: set[str] = set()
@@ -157,6 +166,8 @@ class _Round:
         remarks = [*checker.check_network(examination, self._activity), *examination.results]
         paths = UsedPaths(is_running=id in self._activity.running, disks={}, files={})
         remarks += checker.describe_paths(examination, paths)
+        if examination.config_sources:
+            remarks += checker.digest_config(examination, self._activity, self._configs)
         if self._is_run_directory_full:
             remarks.append(_full_run_directory(is_server=bool(examination.listeners)))
         add_remarks(self._report, id, remarks)
@@ -204,6 +215,9 @@ class _Round:
         report["files"] = _truncated(report["files"])
         report["setups"] = _truncated(report["setups"])
         report["used"] = _truncated(self._used_paths)
+        if self._configs:
+            report["configs"] = _truncated(self._configs)
+            limit_listings(report["configs"], _LISTED_FILES_MAX)
         # A *need* is the text of a risk without its suggested command, so it goes with that risk.
         report["needs"] = {id: need for id, need in report["needs"].items() if id in report[RISKS]}
         endpoints = find_endpoints(checks, self._listeners)

@@ -10,7 +10,6 @@ from contextlib import suppress
 from typing import Final
 
 from pcsx.cib.resources.health_checks import parse
-from pcsx.common.checksums import checksum_of
 from pcsx.readiness.machine.excuses import PATH_PATTERN, ExcuseFinder
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import device_tag
@@ -33,11 +32,10 @@ def describe_setup(
     config: ServerConfig | None,
     excuses: ExcuseFinder,
     has_expired: Callable[[str], bool],
-    ctime_s: Callable[[str], int],
 ) -> ServiceSetup | None:
     """Return the setup of the resource; None if it has neither a server nor a health command.
 
-    *has_expired* and *ctime_s* read a file. Paths that move with the service are left out.
+    *has_expired* reads a file. Paths that move with the service are left out.
     """
     moves = excuses.moves_with_service
     programs = [
@@ -55,8 +53,6 @@ def describe_setup(
     ]
 
     expired: list[str] = []
-    checksum = ""
-    changed_s = 0
     if config is not None:
         roots = [path for path in config.document_roots if not moves(path)]
         missing += (
@@ -64,15 +60,11 @@ def describe_setup(
         )
         files = [path for path in config.certificates if not moves(path)]
         expired += (SETUP_DEFECTS["certificate"].format(path=p) for p in filter(has_expired, files))
-        if not check.is_clone:
-            texts = (*config.lines, *missing)
-            checksum = checksum_of(f"{text}\n".encode(errors="replace") for text in texts)[:8]
-            changed_s = max(map(ctime_s, config.sources), default=0)
 
     # A resource of an unknown type that starts earlier may provide the missing files.
     all_defects = expired if check.providers else [*expired, *missing]
     defects = dict.fromkeys(all_defects)
-    return {"checksum": checksum, "changed_s": changed_s, "defects": [*defects][:_DEFECTS_MAX]}
+    return {"checksum": "", "changed_s": 0, "defects": [*defects][:_DEFECTS_MAX]}
 
 
 def find_disks(check: StartCheck, node: MachineFacts) -> Iterator[tuple[str, str]]:

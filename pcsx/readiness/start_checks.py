@@ -185,6 +185,8 @@ class Examination(NamedTuple):
     used_disks: Pairs = ()
     """The name and the path of each of its block devices."""
     optional_ports: tuple[int, ...] = ()
+    config_sources: tuple[str, ...] = ()
+    """The files and directories whose content is compared with the active node's."""
 
 
 class LocalDataFiles(NamedTuple):

@@ -16,7 +16,6 @@ from typing import Final, NamedTuple
 from pcsx.common.health import AgentHealth
 from pcsx.readiness.assessment import CHECKED, Assessment, Grade, strongest, weakest
 from pcsx.readiness.decoding import NO_FORECAST
-from pcsx.readiness.drift import find_drift
 from pcsx.readiness.local_data import assess_local_data
 from pcsx.readiness.model import (
     BarredStandby,
@@ -93,7 +92,7 @@ class TakeoverTable:
             if state.get("is_excluded")
         }
         candidates = (node for node in group["standbys"] if node not in excluded)
-        standbys = {node: self._assess(service, node, active) for node in candidates}
+        standbys = {node: self._assess(service, node) for node in candidates}
         # If the scheduler would find no node for the service, no standby may look ready. An entry
         # without a reason is due to failing starts, which the standbys' own grades already show.
         for entry in (entry for node in active for entry in self._down.get(node, ())):
@@ -146,8 +145,8 @@ class TakeoverTable:
                     )
                     yield Assessment(Grade.EXCUSED, why, _CHECK_COMMAND)
 
-    def _assess(self, service: str, node: str, active: Sequence[str]) -> Assessment:
-        """Grade *node* as a standby of *service*, which is running on the nodes *active*."""
+    def _assess(self, service: str, node: str) -> Assessment:
+        """Grade *node* as a standby of *service*."""
         members = self._members.get(service, (service,))
         if check := self._dead_links.get((service, node)):
             why = f"the health check {check} is failing on {node}"
@@ -160,11 +159,6 @@ class TakeoverTable:
         # Local data comes first, so that it is the reason among assessments of the same grade.
         assessments = [grade for id in members for grade in assess_local_data(self._reports, id)]
         assessments += (self._assess_primitive(id, node) for id in members)
-        if node in self._reports and self._reports[node]["setups"]:
-            for id in members:
-                if differing_node := find_drift(self._reports, id, node, active):
-                    why = f"the configuration of {id} differs between {node} and {differing_node}"
-                    assessments.append(Assessment(Grade.UNCHECKABLE, why))
 
         # A drill tests the service from another machine. It can fail because of a firewall even
         # though all local checks pass.

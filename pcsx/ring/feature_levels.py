@@ -27,6 +27,9 @@ FEATURES: Final[Range] = (OLDEST_LEVEL, 7)
 KEPT_COPIES: Final = 7
 """From this level on, one copy of a duplicable service keeps running after a split."""
 
+KEYED_CONFIG_DIGESTS: Final = 7
+"""From this level on, the nodes compare the configuration files of services by keyed digests."""
+
 WATCHDOG_TIMING: Final = 7
 """From this level on, the cluster can set the watchdogs' timeout, and the wait for a watchdog
 counts from the last contact with its node.

@@ -153,12 +153,14 @@ def test_bundle_is_not_checked_but_a_dead_link_rules_out_any_service():
         assert standby(TESTED, forecast={"dead_links": [["web", node, "ping"]]}).grade is grade
 
 
-@pytest.mark.parametrize(("checksum", "grade"), [("a", Grade.CHECKED), ("b", Grade.UNCHECKABLE)])
-def test_standby_whose_configuration_differs_is_unverified(checksum: str, grade: Grade):
-    reports = {
-        node: {"setups": {"web": {"checksum": value, "changed_s": 5, "defects": []}}}
-        for node, value in (("n1", "a"), ("n2", checksum))
-    }
+@pytest.mark.parametrize(("digest", "grade"), [("a", Grade.TESTED), ("b", Grade.UNCHECKABLE)])
+def test_standby_whose_configuration_differs_is_unverified_although_tested(digest, grade):
+    def report(value: str, *, is_running: bool) -> dict:
+        sources = {"/etc/web": [value, None]}
+        config = {"is_running": is_running, "basis": "", "ignored": [], "sources": sources}
+        return {"configs": {"web": config}, "tested": {"web": 100}}
+
+    reports = {"n1": report("a", is_running=True), "n2": report(digest, is_running=False)}
     assert table_of(facts_of(reports)).rows[0].standbys["n2"].grade is grade
 
 

@@ -502,6 +502,16 @@ META: Final = _table((
         ("none",), own=True,
     ),
     Option(
+        "pcsx-compare-files", Kind.STRING, "",
+        "Comma-separated files and directories that must also be the same on all nodes",
+        own=True,
+    ),
+    Option(
+        "pcsx-ignore-files", Kind.STRING, "",
+        "Comma-separated configuration files, directories or patterns that may differ by node",
+        own=True,
+    ),
+    Option(
         "pcsx-failed-migration", Kind.CHOICE, "",
         "What to do after a failed live migration (the default for virtual machines is 'stay')",
         ("stay", "restart"), own=True,

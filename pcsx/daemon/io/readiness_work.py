@@ -85,7 +85,14 @@ class ReadinessWork:
         checks = start_checks(cib, order.wall, order.host.node)
 
         def run(selected: Sequence[StartCheck]) -> RoundResult:
-            return check_all(selected, order.host, self._ready_dir, order.cache, order.activity)
+            return check_all(
+                selected,
+                order.host,
+                self._ready_dir,
+                previous=order.cache,
+                activity=order.activity,
+                config_key=order.config_key,
+            )
 
         if order.read_committed is not None:  # a precheck, which caches nothing
             committed = start_checks(order.read_committed(), order.wall, order.host.node)

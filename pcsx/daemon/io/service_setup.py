@@ -1,4 +1,4 @@
-"""Reads the certificates, file times and free space that the start checks need."""
+"""Reads the certificates and the free space that the start checks need."""
 
 from __future__ import annotations
 
@@ -62,14 +62,6 @@ def check_key_pair(certificate: str, key: str) -> Iterator[Unmet]:
         yield Unmet(f"the certificate {certificate} {problem} {key}")
     except OSError:
         yield unchecked
-
-
-def ctime_s(path: str) -> int:
-    """Return the ctime of *path*. Unlike the mtime, it is not preserved by copying."""
-    try:
-        return int(max(os.stat(path).st_ctime, os.lstat(path).st_ctime))
-    except (OSError, ValueError):
-        return 0
 
 
 def is_run_directory_full() -> bool:

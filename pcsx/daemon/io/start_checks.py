@@ -36,7 +36,8 @@ from pcsx.agents.locales import untranslated
 from pcsx.agents.outcome import INSTALLED
 from pcsx.common.checksums import fast_checksum_of
 from pcsx.daemon.io.children import with_secrets
-from pcsx.daemon.io.service_setup import check_key_pair, ctime_s, has_expired, is_run_directory_full
+from pcsx.daemon.io.config_digests import ConfigReader
+from pcsx.daemon.io.service_setup import check_key_pair, has_expired, is_run_directory_full
 from pcsx.daemon.io.used_paths import describe_disk, describe_file
 from pcsx.errors import PcsxError, Refused, TimedOut
 from pcsx.readiness.check_results import (
@@ -49,15 +50,16 @@ from pcsx.readiness.check_results import (
     excused_result,
     output_of,
 )
-from pcsx.readiness.machine import agents, needs
+from pcsx.readiness.drift import COMPARE_FILES
+from pcsx.readiness.machine import agents, config_sources, needs
 from pcsx.readiness.machine.excuses import ExcuseFinder
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
 from pcsx.readiness.machine.servers import ServerConfig
 from pcsx.readiness.machine.service_checks import StartCommand
 from pcsx.readiness.machine.units import UnitNeeds, input_files
-from pcsx.readiness.model import CheckSeverity, ServiceSetup, UsedPaths
-from pcsx.readiness.reports import EXCUSED, FAILED, FAULTS, LATE, UNCHECKED
+from pcsx.readiness.model import CheckSeverity, ConfigDigests, ServiceSetup, UsedPaths
+from pcsx.readiness.reports import EXCUSED, EXISTS, FAILED, FAULTS, LATE, UNCHECKED
 from pcsx.readiness.rounds import run_round
 from pcsx.readiness.setups import describe_setup, find_disks, health_programs, parameter_files
 from pcsx.readiness.start_checks import (
@@ -69,7 +71,7 @@ from pcsx.readiness.start_checks import (
     RoundResult,
     StartCheck,
 )
-from pcsx.services.app.config import Application
+from pcsx.services.app.config import Application, unit_name
 from pcsx.services.catalog import ADDRESS_AGENTS, COMMAND_AGENTS
 from pcsx.text.plain_text import one_line
 from pcsx.text.redact import without_values
@@ -90,9 +92,14 @@ def check_all(
     ready_dir: str,
     previous: CheckCache,
     activity: Activity | None = None,
+    config_key: bytes = b"",
 ) -> RoundResult:
-    """Run one round of *checks* on this machine. *previous* is the cache from the last round."""
-    checker_for = partial(_Checker, host=host, ready_dir=ready_dir, node=facts_of_host(host))
+    """Run one round of *checks* on this machine. *previous* is the cache from the last round.
+
+    *config_key* is the key for the digests of configuration files; empty below feature level 7.
+    """
+    node = facts_of_host(host)
+    checker_for = partial(_Checker, host=host, ready_dir=ready_dir, node=node, key=config_key)
     stamp = cache(_fingerprint_files)
     is_run_full = is_run_directory_full()
     return run_round(
@@ -119,7 +126,9 @@ def _load_metadata(agent: tuple[str, str, str], host: Host) -> AgentDescription 
 class _Checker:
     """The `ResourceChecker` for this machine."""
 
-    def __init__(self, check: StartCheck, host: Host, ready_dir: str, node: MachineFacts) -> None:
+    def __init__(
+        self, check: StartCheck, host: Host, ready_dir: str, node: MachineFacts, key: bytes
+    ) -> None:
         self._check = check
         self._host = host
         self._node = node
@@ -138,6 +147,10 @@ class _Checker:
         self._used_files = dict(parameter_files(check))
         """The files for `describe_paths`, each with whether it is a program."""
         self._used_disks: list[tuple[str, str]] = []
+        self._config_key = key
+        # The instances of a clone usually have settings of their own, such as a node's address.
+        self._compares_config = bool(key) and not check.is_clone and "files" not in check.skipped
+        self._config_sources = config_sources.listed_in_meta(check, COMPARE_FILES)
 
     def examine(self) -> Examination:
         results = tuple(self._collect(self._run_checks))
@@ -151,6 +164,11 @@ class _Checker:
         # A password may look like a path, and would be published as a missing file.
         secrets = hidden_values(dict(self._check.params), self._host, self._description)
         used = (file for file in files_used if file[0] not in secrets and not moves(file[0]))
+        sources = (
+            path
+            for path in dict.fromkeys(self._config_sources)
+            if not moves(path) and path not in secrets
+        )
 
         return Examination(
             results,
@@ -163,7 +181,19 @@ class _Checker:
             used_files=tuple(used)[:_USED_FILES_MAX],
             used_disks=tuple(self._used_disks),
             optional_ports=self._optional_ports,
+            config_sources=tuple(sources) if self._compares_config else (),
         )
+
+    def digest_config(
+        self, examined: Examination, activity: Activity, configs: dict[str, ConfigDigests]
+    ) -> Iterator[CheckRemark]:
+        def digest() -> Iterable[CheckRemark]:
+            id = self._check.resource
+            reader = ConfigReader(self._check, self._config_key, self._excuses.moves_with_service)
+            configs[id] = reader.read(examined.config_sources, is_running=id in activity.running)
+            return (CheckRemark(UNCHECKED, text) for text in reader.failures)
+
+        return self._collect(digest)
 
     def describe_paths(self, examined: Examination, paths: UsedPaths) -> Iterator[CheckRemark]:
         def describe() -> Iterable[CheckRemark]:
@@ -275,6 +305,7 @@ class _Checker:
         self._files.append(program)
         if check.agent[0] != "ocf":  # an OCF agent has just been run, for its metadata
             self._used_files[program] = True
+            self._config_sources += (program, *config_sources.sources_by_name(program))
         if not os.access(program, os.X_OK):
             text = f"its agent {AgentName(*check.agent)} is not installed"
             yield CheckRemark(FAULTS, text, FAILED)
@@ -335,6 +366,12 @@ class _Checker:
         if all(result.kind != FAULTS for result in results):
             yield from self._test_config(invocation, unit.start_command())
 
+        if self._compares_config:
+            self._config_sources += unit.find_config_sources()
+            # A known server has listed what it reads, so its unused sites need not be equal.
+            if self._config is None or not self._config.sources:
+                self._config_sources += unit.find_package_sources()
+
     def _compare_application_files(self) -> Iterator[CheckRemark]:
         try:
             application = Application.parse(dict(self._check.params))
@@ -346,6 +383,14 @@ class _Checker:
             self._used_files[program] = True
         if application.env_file:
             self._files.append(application.env_file)
+            self._config_sources.append(application.env_file)
+        if self._compares_config:
+            argv = (program, *application.argv[1:])
+            self._config_sources += (
+                f"/etc/systemd/system/{unit_name(self._check.resource)}.d",
+                *config_sources.sources_of_command(self._node, argv, application.directory),
+                *config_sources.sources_by_name(program),
+            )
         for path in input_files(application.argv):
             self._used_files.setdefault(path, False)
             yield from self._compare_file("command", path, is_content=False)
@@ -367,6 +412,7 @@ class _Checker:
         config = self._config = server.read(self._node, command.argv)
         self._files += (self._node.program(argv[0]), *config.files)
         self._listeners += config.listeners
+        self._config_sources += config_sources.sources_of_server(config.sources)
 
         for directory in config.directories:
             yield from self._classify_unmet(needs.path(self._node, directory, "directory"))
@@ -412,7 +458,6 @@ class _Checker:
             config=self._config,
             excuses=self._excuses,
             has_expired=has_expired,
-            ctime_s=ctime_s,
         ):
             self._setup = {**setup, "defects": [*map(self._redact, setup["defects"])]}
 
@@ -429,7 +474,11 @@ class _Checker:
         if not exists and (excuse := self._excuses.for_missing(needs.PATH, path)):
             yield excused_result(excuse, f"the file {path} does not exist")
         elif not self._excuses.moves_with_service(path):
-            self._checksums[f"{name}={path}"] = _checksum(path, is_content=is_content)
+            if is_content and not os.path.isdir(path):
+                self._config_sources.append(path)
+            # Release 0.6 would report a difference unless it gets its own, unkeyed checksum.
+            needs_checksum = is_content and not self._config_key
+            self._checksums[f"{name}={path}"] = _checksum(path, is_content=needs_checksum)
 
 
 def _fingerprint_files(paths: Sequence[str]) -> str:
@@ -449,6 +498,6 @@ def _checksum(path: str, *, is_content: bool) -> str:
     if not os.path.exists(path):
         return ""
     if not (is_content and os.path.isfile(path) and os.access(path, os.R_OK)):
-        return "exists"
+        return EXISTS
     with open(path, "rb") as file:
         return hashlib.sha256(file.read(_FILE_BYTES)).hexdigest()[:8]

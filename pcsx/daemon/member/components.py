@@ -297,7 +297,11 @@ class MemberComponents:
 
         add(Forecasts(state, own_report, job_ids, lambda: controller.at_rest))
         probes = add(ReachProbes(state, own_report, job_ids))
-        self.readiness_checks = add(ReadinessChecks(state, local, own_report, job_ids, probes))
+        self.readiness_checks = add(
+            ReadinessChecks(
+                state, local, own_report, job_ids, probes, cluster_key=lambda: rotation.keys[0]
+            )
+        )
         self._observers = add(ServiceObservers(state, local, own_report, member_port, job_ids))
         self.copy_search = add(CopySearch(state, controller, member_port, job_ids))
         self.shared_waits = add(SharedWaits(own_report, partial(own_waits, state, controller)))

@@ -11,6 +11,7 @@ report, `faults` has the failed checks by resource, and `fault` says why the rou
 
 from __future__ import annotations
 
+import hmac
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
 from typing import Final
@@ -31,10 +32,12 @@ from pcsx.daemon.state.messages import AttributesChanged, OperationFinished
 from pcsx.daemon.state.readiness_reports import READINESS, encoded, readiness_basis, readiness_of
 from pcsx.errors import PcsxError
 from pcsx.readiness.comparison import StandbyComparison
+from pcsx.readiness.drift import Drift, find_drift
 from pcsx.readiness.model import StartReport
 from pcsx.readiness.prechecks import FRESH_MAX
 from pcsx.readiness.reports import FAULTS, INVALID, collect_remarks, empty_report
 from pcsx.readiness.start_checks import Activity, CheckCache
+from pcsx.ring.feature_levels import KEYED_CONFIG_DIGESTS
 from pcsx.ring.port import Note, Priority
 from pcsx.values import Now
 
@@ -56,6 +59,7 @@ class ReadinessChecks(MemberPart):
     """Starts the rounds of checks, one at a time, and publishes their reports.
 
     *job_ids* returns ids for background jobs whose results go to the given callback.
+    *cluster_key* returns the active key that all members share.
     """
 
     def __init__(
@@ -65,7 +69,9 @@ class ReadinessChecks(MemberPart):
         own_report: OwnReport,
         job_ids: Callable[[EventHandler], Iterator[int]],
         probes: ReachProbes,
+        cluster_key: Callable[[], bytes],
     ) -> None:
+        self._cluster_key = cluster_key
         self._probes = probes
         self._cluster_state = cluster_state
         self._local = local
@@ -83,6 +89,9 @@ class ReadinessChecks(MemberPart):
         self.runs = ServiceRuns(local)
         self._comparison = StandbyComparison()
         self._recovery = StartRecovery(local.attributes)
+        self._own_drift: set[Drift] = set()
+        """The known differences of configuration files in which this node is on either side."""
+        self._has_keyed_digests = False
 
         self._changed_resources: set[str] = set()
         """The resources that were started, stopped or probed since the last round began."""
@@ -108,6 +117,12 @@ class ReadinessChecks(MemberPart):
     def news_handlers(self) -> Mapping[type, NewsHandler]:
         """Return the handlers of a new configuration, and of this node's first view."""
         return {CibApplied: self._on_cib_changed, StatusStored: self._on_status}
+
+    def _config_key(self) -> bytes:
+        """Return the key for the digests of configuration files, which is the same on all nodes."""
+        if self._cluster_state.config.level < KEYED_CONFIG_DIGESTS:
+            return b""
+        return hmac.digest(self._cluster_key(), b"pcsx configuration digests", "sha256")
 
     def message_handlers(self) -> Mapping[type, MessageHandler]:
         """Return the handlers of this node's operations and health checks."""
@@ -137,7 +152,17 @@ class ReadinessChecks(MemberPart):
     def _follow_active_nodes(self, now: Now) -> None:
         """Check again at once if what a service uses on its active node has changed."""
         state = self._cluster_state
-        has_changed = self._comparison.learn(readiness_of(state), str(state.name))
+        reports = readiness_of(state)
+        has_changed = self._comparison.learn(reports, str(state.name))
+
+        # After an edit on all nodes or a key rotation, the first new report differs from the old
+        # ones. Only a new difference counts, or two nodes would keep triggering each other.
+        own_drift = {
+            drift for drift in find_drift(reports) if state.name in (drift.node, drift.reference)
+        }
+        has_changed |= not own_drift <= self._own_drift
+        self._own_drift = own_drift
+
         if has_changed and self._full_round_ms and not self._has_config_changed:
             self._due_ms = now.ms
 
@@ -181,6 +206,7 @@ class ReadinessChecks(MemberPart):
             activity=activity,
             resources=resources,
             read_committed=committed,
+            config_key=self._config_key(),
         )
 
     def recheck_if_outdated(self, precheck: StartReport, ids: tuple[str, ...], now: Now) -> None:
@@ -222,6 +248,12 @@ class ReadinessChecks(MemberPart):
             self._full_round_ms = now.ms + FULL_CHECK_INTERVAL_MS
             self._check_cache = replace(self._check_cache, recent_results={})
 
+        # Results from below feature level 7 have unkeyed checksums, and no list of sources.
+        config_key = self._config_key()
+        if config_key and not self._has_keyed_digests:
+            self._check_cache = replace(self._check_cache, recent_results={})
+            self._has_keyed_digests = True
+
         self._running_checksum = readiness_basis(state.ledger.replica.cib)
         self._round_clients = self._next_round_clients
         self._next_round_clients = []
@@ -241,6 +273,7 @@ class ReadinessChecks(MemberPart):
                 cache=self._check_cache,
                 is_awaited=is_awaited,
                 activity=activity,
+                config_key=config_key,
             )
         ]
 

@@ -34,8 +34,7 @@ class ServerConfig:
     socket_directories: list[str] = field(default_factory=list)
     """The directories of its UNIX sockets, which the start command may create."""
     sources: list[str] = field(default_factory=list)
-    """The paths of the configuration itself, without certificates; `lines` is their content."""
-    lines: list[str] = field(default_factory=list)
+    """The paths of the configuration itself, without certificates."""
     certificates: list[str] = field(default_factory=list)
     key_pairs: list[tuple[str, str]] = field(default_factory=list)
     """The certificate and key files that the server loads at startup, but not in its own test."""
@@ -68,9 +67,8 @@ class ServerConfig:
                 if node.kind(path) == "directory":
                     yield from self.read(node, join(path, "*"))
                 else:
-                    lines = [re.sub(r"\s#.*", "", line) for line in node.lines(escape_glob(path))]
-                    self.lines += (" ".join(line.split()) for line in lines)
-                    yield from lines
+                    for line in node.lines(escape_glob(path)):
+                        yield re.sub(r"\s#.*", "", line)
 
     def add_socket(self, endpoint: str) -> None:
         """Add the directory of HAProxy's *endpoint* if that is a UNIX socket without a variable."""

@@ -12,7 +12,7 @@ from contextlib import suppress
 from posixpath import basename
 from typing import Final
 
-from pcsx.readiness.machine import needs, unit_stops
+from pcsx.readiness.machine import config_sources, needs, unit_stops
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
 from pcsx.readiness.machine.service_checks import StartCommand
@@ -72,6 +72,31 @@ class UnitNeeds:
         # The cluster's own drop-in below /run exists only while the unit runs.
         paths = [path for path in paths if path and not path.startswith("/run/")]
         return [*paths, *(program for program, _, _ in self._commands("ExecStart"))]
+
+    def find_config_sources(self) -> list[str]:
+        """Return the unit's definition, its environment files, and what its commands name."""
+        loaded_files = [*self._get("FragmentPath").split(), *self._get("DropInPaths").split()]
+        sources = config_sources.sources_of_unit(self._name, loaded_files)
+
+        for path, _ in self._environment_files():
+            paths = self._node.paths(path) if "*" in path else [path]
+            sources += (p for p in paths if not p.startswith(config_sources.VOLATILE_DIRECTORIES))
+
+        if not self._has_own_root:  # otherwise the paths mean other files
+            directory = self._get("WorkingDirectory").lstrip("!-")
+            for program, argv, _ in (*self._commands("ExecStartPre"), *self._commands("ExecStart")):
+                command = (program, *argv[1:])
+                sources += config_sources.sources_of_command(self._node, command, directory)
+        return sources
+
+    def find_package_sources(self) -> list[str]:
+        """Return the places in /etc that belong to the unit's package or program."""
+        if not self._name.endswith(".service"):
+            return []
+        sources = config_sources.sources_of_package(self._node, self._get("FragmentPath"))
+        for name in (self._name, *(program for program, _, _ in self._commands("ExecStart"))):
+            sources += config_sources.sources_by_name(name)
+        return sources
 
     @property
     def programs(self) -> list[str]:

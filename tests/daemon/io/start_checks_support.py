@@ -26,6 +26,7 @@ class Machine:
         extra = (("PCSX_UNIT_RUN_DIR", str(place / "units")),)
         self.host = Host("n1", ocf_root=str(place), path=f"{place}:/usr/bin:/bin", extra=extra)
         self.passed = CheckCache()
+        self.config_key = b"k" * 32
 
     def program(self, name: str, text: str) -> None:
         file = self.place / name
@@ -39,7 +40,9 @@ class Machine:
     def report(self, agent=("ocf", "test", "a"), activity=None, **more) -> dict:
         check = StartCheck("web", agent, **more)
         ready_dir = str(self.place / "ready")
-        report, self.passed = check_all([check], self.host, ready_dir, self.passed, activity)
+        report, self.passed = check_all(
+            [check], self.host, ready_dir, self.passed, activity, self.config_key
+        )
         assert not (self.place / "resource.d/test/a.started").exists()
         return report
 

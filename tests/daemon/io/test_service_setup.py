@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 import os
-import time
 
 import pytest
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519
 
 from pcsx.daemon.io import service_setup
-from pcsx.readiness.drift import find_drift
 from pcsx.readiness.reports import collect_remarks
 from tests.daemon.io.service_setup_support import WebServer, certificate
 from tests.daemon.io.start_checks_support import AGENT, VALIDATES
@@ -59,22 +57,6 @@ def test_document_root_that_may_move_with_the_service_is_no_defect(server, key):
     (server.place / "www").rmdir()
     reports = {"a": active, "b": server.check(**needs)}
     assert collect_remarks(reports) == []
-    assert bool(find_drift(reports, "web", "b", ["a"])) == (key == "providers")
-
-
-def test_changed_include_is_drift_until_the_standby_is_tested_again(server):
-    standby = server.check()
-    server.program("sites/old", "# only a comment")
-    assert not find_drift({"a": server.check(), "b": standby}, "web", "b", ["a"])
-    server.program("sites/blog", "listen 82;")
-    os.utime(server.place / "sites/blog", (1, 1))
-    active = server.check()
-
-    def drift(tested_s: float) -> str:
-        reports = {"a": active, "b": standby | {"tested": {"web": int(tested_s)}}}
-        return find_drift(reports, "web", "b", ["a"])
-
-    assert (drift(0), drift(time.time() - 3600), drift(time.time() + 3600)) == ("a", "a", "")
 
 
 def test_nginx_agent_that_misses_its_program_is_a_fault(server):

@@ -167,6 +167,7 @@ def test_files_are_compared_but_not_those_that_the_service_makes(machine: Machin
             state.write_text(text)
         return machine.report(params=params)
 
+    machine.config_key = b""  # as below feature level 7
     none = report("")
     one = report("one")
     two = report("two")

@@ -9,7 +9,7 @@ from pcsx.daemon.state.messages import OperationFinished
 
 
 def test_round_yields_to_a_switchover_for_a_limited_time_unless_a_client_waits():
-    checks = ReadinessChecks(*(MagicMock() for _ in range(5)))
+    checks = ReadinessChecks(*(MagicMock() for _ in range(6)))
     checks.check_soon(MagicMock(ms=0))
     for ms, task, deadline_ms in (
         (100, "monitor", 500),

@@ -1,0 +1,140 @@
+"""Choose the files and directories that make up a service's configuration, for `drift`.
+
+A *source* is listed whether or not it exists here, because it may exist on another node.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from itertools import pairwise
+from posixpath import basename, dirname, join, normpath
+from typing import Final
+
+from pcsx.readiness.machine.excuses import PATH_PATTERN
+from pcsx.readiness.machine.facts import MachineFacts
+from pcsx.readiness.start_checks import StartCheck
+
+VOLATILE_DIRECTORIES: Final = (
+    "/run/",
+    "/var/run/",
+    "/var/lock/",
+    "/var/log/",
+    "/var/cache/",
+    "/dev/",
+    "/proc/",
+    "/sys/",
+)
+
+_TEMPORARY_DIRECTORIES: Final = ("/tmp/", "/var/tmp/", "/var/spool/")
+_PACKAGED_DIRECTORIES: Final = ("/usr/", "/bin/", "/sbin/", "/lib/")
+_CONFIG_NAME: Final = re.compile(
+    r".*(\.(conf|config|cfg|cnf|ini|json|toml|ya?ml|xml|hcl|env|properties|py|sh|js|rb|pl|php)"
+    r"|/[A-Z][a-z]+file)"
+)
+_NOT_CONFIG_NAME: Final = re.compile(
+    r".*(~|\.(log(\.\d+)?|pid|lock|leases?|state|cache|db|sqlite3?|db-wal|db-shm|jar|pyc"
+    r"|bak|old|orig|sw[op]|tmp|(dpkg|ucf)-\w+|rpm(new|save|orig)))"
+)
+"""Logs, data, compiled programs, and the leftovers of editors and package managers."""
+_OUTPUT_OPTION: Final = re.compile(r"-(?!.*(conf|cfg)).*(pid|log|state|data|db|out|cache|sock)")
+_SHARED_IN_ETC: Final = re.compile(
+    r"/|/etc(/(cron\..*|rc.*\.d|(init|pam|logrotate|apparmor|profile|rsyslog|sudoers|sysctl"
+    r"|tmpfiles|modprobe|modules-load|ld\.so\.conf|bash_completion|insserv\.conf)\.d"
+    r"|NetworkManager|X11|alternatives|apt|dbus-1|default|firewalld|hostname|hosts|init|localtime"
+    r"|logcheck|machine-id|network|pcsx|pki|ppp|resolv\.conf|resolvconf|runit|security|selinux"
+    r"|ssl|ssl/certs|sv|sysconfig|systemd|udev|ufw|xdg))?"
+)
+"""What belongs to the machine or to many packages, and so may differ without affecting a service.
+"""
+_INTERPRETER: Final = re.compile(r"(ba|da|k|z)?sh|env|java|node|perl|(python|ruby|php)[\d.]*")
+
+
+def listed_in_meta(check: StartCheck, attribute: str) -> list[str]:
+    """Return the entries of a meta *attribute*, which commas separate."""
+    entries = (entry.strip() for entry in dict(check.meta).get(attribute, "").split(","))
+    return [normpath(entry) for entry in entries if entry]
+
+
+def can_be_configuration(path: str) -> bool:
+    """Return whether the name of *path* allows that it is a service's configuration."""
+    return not (_NOT_CONFIG_NAME.fullmatch(path) or _SHARED_IN_ETC.fullmatch(path))
+
+
+def sources_of_unit(name: str, loaded_files: Sequence[str]) -> list[str]:
+    """Return where the unit *name* is defined, given its fragment and its drop-ins on this node."""
+    template = re.sub(r"@.*\.", "@.", name)
+    sources = [f"/etc/systemd/system.control/{name}.d"]
+    for unit in (name, template):
+        sources += (f"/etc/systemd/system/{unit}", f"/etc/systemd/system/{unit}.d")
+
+    for path in loaded_files:
+        is_drop_in = dirname(path).endswith(".d")
+        sources.append(dirname(path) if is_drop_in else path)
+
+    # The cluster's own drop-in below /run exists only where the unit is running.
+    return [path for path in sources if not path.startswith(VOLATILE_DIRECTORIES)]
+
+
+def sources_of_command(node: MachineFacts, argv: Sequence[str], directory: str) -> Iterator[str]:
+    """Yield the configuration files and scripts that *argv* names when it runs in *directory*."""
+    # A distribution's programs differ during each upgrade, but a local start script should not.
+    program = argv[0]
+    is_packaged = program.startswith(_PACKAGED_DIRECTORIES) and "/local/" not in program
+    if program.startswith("/") and not is_packaged:
+        yield program
+
+    # Splitting again finds the arguments inside `sh -c "..."`.
+    for previous, word in pairwise(" ".join(argv).split()):
+        option, _, value = word.rpartition("=")
+        if _OUTPUT_OPTION.match(option or previous):
+            continue
+
+        if directory.startswith("/") and re.fullmatch(r"[\w.][\w./@+-]*", value):
+            paths = [join(directory, value)]
+        else:
+            paths = PATH_PATTERN.findall(value)
+
+        for path in map(normpath, paths):
+            # A word that names no file might be a password, which must not be published.
+            is_path = node.kind(path) or (value.startswith("/etc/") and path.startswith("/etc/"))
+            if is_path and _is_config_argument(path):
+                yield path
+
+
+def _is_config_argument(path: str) -> bool:
+    if path.startswith((*VOLATILE_DIRECTORIES, *_TEMPORARY_DIRECTORIES)):
+        return False
+    if path.startswith("/var/") and path.endswith((".json", ".xml")):
+        return False  # there, these formats usually hold data
+    is_config = path.startswith("/etc/") or _CONFIG_NAME.fullmatch(path)
+    return bool(is_config) and can_be_configuration(path)
+
+
+def sources_by_name(name: str) -> list[str]:
+    """Return the customary places in /etc for the program or service *name*."""
+    name = basename(name).removesuffix(".service").partition("@")[0]
+    if not name or _INTERPRETER.fullmatch(name):
+        return []
+    places = (name, f"{name}.conf", f"{name}.d", f"default/{name}", f"sysconfig/{name}")
+    return [path for place in places if can_be_configuration(path := f"/etc/{place}")]
+
+
+def sources_of_package(node: MachineFacts, unit_file: str) -> list[str]:
+    """Return the files and directories in /etc of the package that has installed *unit_file*."""
+    if not unit_file.startswith(_PACKAGED_DIRECTORIES):
+        return []
+
+    # dpkg records the path with or without /usr, so it gets a pattern.
+    pattern = "*" + unit_file.removeprefix("/usr")
+    owner = re.search(r"(?m)^([\w.+-]+)\S*: /", node.query("deb-owner", pattern).out)
+    listing = node.query("deb-files", owner[1]) if owner else node.query("rpm-files", unit_file)
+
+    entries = re.findall(r"(?m)^/etc/[^/\n]+", listing.out)
+    return sorted(set(filter(can_be_configuration, entries)))
+
+
+def sources_of_server(paths: Sequence[str]) -> list[str]:
+    """Return the *paths* that a known server reads, without those inside another of them."""
+    sources = {path for path in map(normpath, paths) if can_be_configuration(path)}
+    return sorted(path for path in sources if dirname(path) not in sources)
