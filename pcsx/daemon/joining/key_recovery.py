@@ -196,9 +196,11 @@ class KeyRecovery:
         keys = [self._credentials.me.identity]
         if self.coming:
             keys.append(self.coming)
-        # While this node's key is being rotated, the two keys take turns, one round each.
+        # While this node's key is being rotated, the two keys take turns. Each is kept for one
+        # round per link, or a link could always get the key that the peer does not know.
         completed_rounds = self._tries // len(others)  # counting this query
-        self._private_key = keys[completed_rounds % len(keys)]
+        turn = completed_rounds // len(node.addresses)
+        self._private_key = keys[turn % len(keys)]
 
         question: dict[str, object] = {"ask": "recall", "lineage": config.lineage}
         if self._lost_links:

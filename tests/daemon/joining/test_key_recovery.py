@@ -21,7 +21,7 @@ from pcsx.daemon.joining.key_recovery import (
 )
 from pcsx.daemon.joining.outcomes import PeerRequest
 from pcsx.daemon.ports.dialogue import Credentials
-from pcsx.ring.config import RingConfig, next_lineage
+from pcsx.ring.config import Address, RingConfig, next_lineage
 from pcsx.ring.port import Snapshot
 from pcsx.ring.transport.first_trust import public_of, vouched
 from tests.daemon.joining.key_recovery_support import KEYS, THREE, identity, me, now
@@ -210,3 +210,23 @@ def test_unanswered_call_times_out():
     ended = recall.poll(THREE, 3, is_isolated=True, now=now(ISOLATION_DELAY_MS + 5000))
     assert ended[0] == CloseStream(opened.stream)
     assert recall.step(StreamOpened(opened.stream, "192.0.2.1", False)) == []
+
+
+@pytest.mark.parametrize("peers", [1, 2])
+@pytest.mark.parametrize("links", [1, 2, 3, 4])
+def test_both_keys_of_a_rotation_are_tried_on_every_link(peers: int, links: int):
+    nodes = tuple(
+        replace(node, addresses=tuple(Address(f"192.0.{n}.{node.id}", 5450) for n in range(links)))
+        for node in THREE.nodes[: peers + 1]
+    )
+    config = replace(THREE, nodes=nodes)
+    recovery = KeyRecovery(Credentials(me("n1"), Random(1).randbytes), count(2, 2))
+    recovery.coming = identity("next")
+
+    attempts = set()
+    for minute in range(2 * links * peers + 1):
+        for effect in recovery.poll(config, 1, is_isolated=True, now=now(minute * 60_000)):
+            if isinstance(effect, OpenStream):
+                attempts.add((effect.host, recovery._private_key))
+
+    assert len(attempts) == 2 * links * peers
