@@ -22,8 +22,11 @@ def encode_joint_payload(old: RingConfig, new: RingConfig) -> bytes:
 def decode_joint_payload(payload: bytes) -> Voters:
     """Return the voters in a payload of `encode_joint_payload`.
 
-    Raise ValueError, KeyError, TypeError or struct.error if it is invalid.
+    Raise ValueError, KeyError or TypeError if it is invalid.
     """
+    if len(payload) < _LENGTH.size:
+        raise ValueError("the joint configuration is truncated")
+
     (length,) = _LENGTH.unpack_from(payload)
     body = payload[_LENGTH.size :]
     old = RingConfig.from_bytes(body[:length])

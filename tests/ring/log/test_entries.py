@@ -65,3 +65,9 @@ def test_a_batch_is_bounded_by_count_and_bytes_and_never_empty() -> None:
 
 def test_a_joint_entry_holds_both_configurations() -> None:
     assert decode_joint_payload(encode_joint_payload(ONE, TWO)) == Voters(ONE, TWO)
+
+
+@pytest.mark.parametrize("payload", [b"", b"\0\0\0", b"\0\0\0\0", b"\xff\xff\xff\xff{}"])
+def test_truncated_joint_payload_raises_an_error_that_followers_catch(payload: bytes):
+    with pytest.raises((ValueError, KeyError, TypeError)):
+        decode_joint_payload(payload)
