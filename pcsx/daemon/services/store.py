@@ -162,6 +162,9 @@ class StoreService(Service):
         if not key.startswith(prefix):
             advice = f"This node can only write keys that begin with {own} or {store.SHARED}"
             raise Failed(f"{key} cannot be written on this node", advice)
+        if prefix == own and not self.table.is_owner(self._context.name_of(self._context.me), key):
+            raise Failed(f"{key} belongs to another node", "Write it on that node.")
+
         fault = store.entry_error(key, kind or "str", value)
         if fault:
             raise Failed(fault)

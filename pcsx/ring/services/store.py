@@ -5,6 +5,9 @@ node simply sends its own again. Any node may write `view.shared.*`. After a mer
 partition that had quorum wins, or else that of the node with the lowest id. All members report
 their copy in a `ServiceState`, and each makes the same choice once the last report has arrived.
 Writes made in the meantime are applied afterwards.
+
+Node names can contain dots. A key that fits several members belongs to the one with the longest
+name, so `view.node.a.b.x` is a key of `a.b` and not of `a`.
 """
 
 from __future__ import annotations
@@ -101,6 +104,7 @@ class Store:
 
     def __init__(self) -> None:
         self._entries: dict[str, tuple[str, str]] = {}
+        self._member_names: tuple[str, ...] = ()
         self._unreported: set[int] = set()
         """Members of the view that have not reported their `ServiceState`."""
         self._reports: dict[int, ServiceState] = {}
@@ -117,6 +121,10 @@ class Store:
     def triples(self, prefix: str) -> tuple[Triple, ...]:
         """Return the entries under *prefix* in the form of `ServiceState`."""
         return tuple((entry.key, entry.kind, entry.value) for entry in self.get(prefix))
+
+    def is_owner(self, name: str, key: str) -> bool:
+        """Return whether *key* is one of the keys that only the node *name* writes."""
+        return _owner_of(key, (name, *self._member_names)) == name
 
     def has_room(self, prefix: str, key: str, value: str) -> bool:
         """Return whether setting *key* to *value* keeps *prefix* within `SHARED_MAX`."""
@@ -138,12 +146,16 @@ class Store:
 
         Writes to shared keys are then held back until all members have reported their copy.
         """
-        member_prefixes = tuple(f"{NODE}{name}." for name in names)
-        stale_keys = [
-            key
-            for key in sorted(self._entries)
-            if key.startswith(NODE) and not key.startswith(member_prefixes)
-        ]
+        old_names = self._member_names
+        self._member_names = tuple(names)
+
+        stale_keys = []
+        for entry in self.get(NODE):
+            owner = _owner_of(entry.key, self._member_names)
+            # When `a.b` leaves, its keys must not pass to `a`.
+            if owner is None or owner != _owner_of(entry.key, old_names):
+                stale_keys.append(entry.key)
+
         self._unreported = set(nodes)
         self._reports = {}
         return [self._put(key, "", "") for key in stale_keys]
@@ -154,7 +166,7 @@ class Store:
             return self._replace_state(sender, name, message)
         if message.key.startswith(NODE):
             own = f"{NODE}{name}."
-            return self._write(message, own) if message.key.startswith(own) else []
+            return self._write(message, own) if self.is_owner(name, message.key) else []
         if not message.key.startswith(SHARED):
             return []
         if self._unreported:
@@ -163,9 +175,10 @@ class Store:
         return self._write(message, SHARED)
 
     def _replace_state(self, sender: int, name: str, reported: ServiceState) -> list[StoreEffect]:
-        prefix = f"{NODE}{name}."
-        own = tuple(triple for triple in reported.own if triple[0].startswith(prefix))
-        effects = self._replace_prefix(prefix, own)
+        own = tuple(triple for triple in reported.own if self.is_owner(name, triple[0]))
+        old_entries = [entry for entry in self.get(NODE) if self.is_owner(name, entry.key)]
+        effects = self._replace(old_entries, own)
+
         if sender in self._unreported:
             self._unreported.discard(sender)
             self._reports[sender] = reported
@@ -179,7 +192,7 @@ class Store:
         shared = tuple(
             triple for triple in self._reports[winner].shared if triple[0].startswith(SHARED)
         )
-        effects = self._replace_prefix(SHARED, shared)
+        effects = self._replace(self.get(SHARED), shared)
         self._reports = {}
         held_back = self._held_back
         self._held_back = []
@@ -187,9 +200,11 @@ class Store:
             effects += self._write(write, SHARED)
         return effects
 
-    def _replace_prefix(self, prefix: str, triples: tuple[Triple, ...]) -> list[StoreEffect]:
+    def _replace(
+        self, old_entries: list[StoreEntry], triples: tuple[Triple, ...]
+    ) -> list[StoreEffect]:
         wanted = {key: (kind, value) for key, kind, value in triples}
-        stale_keys = [entry.key for entry in self.get(prefix) if entry.key not in wanted]
+        stale_keys = [entry.key for entry in old_entries if entry.key not in wanted]
         effects = [self._put(key, "", "") for key in stale_keys]
         for key, (kind, value) in sorted(wanted.items()):
             if self._entries.get(key) != (kind, value):
@@ -211,6 +226,12 @@ class Store:
         else:
             self._entries.pop(key, None)
         return StoreEntry(key, kind, value)
+
+
+def _owner_of(key: str, names: Iterable[str]) -> str | None:
+    """Return which of the nodes *names* owns *key*, if any."""
+    candidates = (name for name in names if key.startswith(f"{NODE}{name}."))
+    return max(candidates, key=len, default=None)
 
 
 def _size(key: str, value: str) -> int:

@@ -100,3 +100,27 @@ def test_entries_of_a_lost_node_are_deleted() -> None:
 def test_a_value_must_be_one_of_its_type(kind: str, good: str, bad: str) -> None:
     assert entry_error("view.shared.x", kind, good) == ""
     assert entry_error("view.shared.x", kind, bad)
+
+
+def with_dotted_name() -> Store:
+    """Return the store of the nodes `a` and `a.b`, which have one key each."""
+    store = Store()
+    store.view_changed([1, 2], ["a", "a.b"])
+    store.hear(2, "a.b", standing(own=(("view.node.a.b.x", "str", "two"),)))
+    store.hear(1, "a", standing(own=(("view.node.a.x", "str", "one"),)))
+    return store
+
+
+def test_node_cannot_change_the_keys_of_a_node_whose_name_extends_its_own() -> None:
+    store = with_dotted_name()
+
+    store.hear(1, "a", Written("view.node.a.b.x", "str", "written", 1))
+    store.hear(1, "a", standing(own=(("view.node.a.b.x", "str", "outdated"),)))
+
+    assert store.get() == [StoreEntry("view.node.a.b.x", "str", "two")]
+
+
+def test_keys_of_a_node_with_a_dotted_name_leave_with_it() -> None:
+    store = with_dotted_name()
+
+    assert store.view_changed([1], ["a"]) == [StoreEntry("view.node.a.b.x", "", "")]
