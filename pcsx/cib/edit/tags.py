@@ -117,14 +117,17 @@ def update(
             raise Refused(faults)
 
         # Members that are in *add* move to the new position.
-        kept = [name for name in current if name not in to_remove and name not in add]
+        kept = [name for name in current if name not in add]
         if before:
             index = kept.index(before)
         elif after:
             index = kept.index(after) + 1
         else:
             index = len(kept)
-        names = [*kept[:index], *add, *kept[index:]]
+        extended = [*kept[:index], *add, *kept[index:]]
+
+        # Members are removed last, because the neighbour may be one of them.
+        names = [name for name in extended if name not in to_remove]
 
         for child in list(tag):
             tag.remove(child)

@@ -10,7 +10,7 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Collection
 from copy import deepcopy
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Final
 
 from pcsx.cib.document import Cib
 from pcsx.cib.editable import Element, to_xml, unseal
@@ -91,7 +91,7 @@ def load(session: Session, text: str, *, way: str, format: str) -> None:
         case "xml":
             session.load_xml(way, text)
         case "json":
-            session.load_xml(way, to_xml(_from_json(text)))
+            session.load_xml(way, _json_to_xml(text))
         case _:
             raise Failed(
                 "a list of commands cannot be loaded as a configuration",
@@ -152,28 +152,38 @@ def _to_json(element: Element) -> dict[str, object]:
     return value
 
 
-def _from_json(text: str) -> Element:
+def _json_to_xml(text: str) -> str:
     try:
         value = json.loads(text)
         if not isinstance(value, dict) or value.get("schema") != SCHEMA:
             raise ValueError(f'"schema" is not "{SCHEMA}"')
-        return _element_from_json(value["configuration"], {"configuration"})
-    except (ValueError, KeyError, TypeError, RecursionError) as error:
+        # `to_xml` raises ValueError for names and characters that XML does not allow.
+        return to_xml(_element_from_json(value.get("configuration"), {"configuration"}))
+    except (ValueError, RecursionError) as error:
         raise Refused(
             [Finding.error("json", "configuration", f"invalid JSON configuration: {error}")]
         ) from error
 
 
-def _element_from_json(value: Any, tags: Collection[str] = ()) -> Element:
+def _element_from_json(value: object, tags: Collection[str] = ()) -> Element:
+    if not isinstance(value, dict) or "tag" not in value:
+        raise ValueError('expected an object with a "tag"')
+
     tag = value["tag"]
-    attributes = value.get("attributes", {})
     if not isinstance(tag, str) or (tags and tag not in tags):
         raise ValueError(f"unexpected tag {tag!r}")
-    if not all(isinstance(part, str) for pair in attributes.items() for part in pair):
+
+    attributes = value.get("attributes", {})
+    if not isinstance(attributes, dict):
+        raise ValueError(f'"attributes" of <{tag}> is not an object')
+    if not all(isinstance(text, str) for text in attributes.values()):
         raise ValueError(f"an attribute of <{tag}> is not a string")
-    return Element(
-        tag, dict(attributes), [_element_from_json(child) for child in value.get("children", [])]
-    )
+
+    children = value.get("children", [])
+    if not isinstance(children, list):
+        raise ValueError(f'"children" of <{tag}> is not a list')
+
+    return Element(tag, attributes, [_element_from_json(child) for child in children])
 
 
 def write_output(run: Run, path: str, text: str) -> None:

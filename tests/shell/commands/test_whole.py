@@ -143,3 +143,29 @@ def test_saved_file_shows_no_difference(shell: Shell, tmp_path: Path) -> None:
         shell.must(f"config save {saved} --format {form}")
         ran = shell(f"config diff {saved} --exit-code")
         assert (ran.status, ran.out) == (0, "")
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [
+        {"attributes": []},
+        {"attributes": None},
+        {"attributes": {"id": 1}},
+        {"attributes": {"a b": "c"}},
+        {"attributes": {"id": "\0"}},
+        {"attributes": {"id": "\ud800"}},
+        {"children": {}},
+        {"children": ["resources"]},
+        {"children": [{}]},
+        {"children": [{"tag": "a b"}]},
+    ],
+)
+def test_malformed_json_element_is_refused(shell: Shell, tmp_path: Path, fields) -> None:
+    bad = tmp_path / "bad.json"
+    configuration = {"tag": "configuration", **fields}
+    bad.write_text(json.dumps({"schema": "pcsx-config/1", "configuration": configuration}))
+
+    ran = shell(f"config load {bad}")
+
+    assert ran.status == 1
+    assert "invalid JSON configuration" in ran.err
