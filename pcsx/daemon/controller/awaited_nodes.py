@@ -53,12 +53,10 @@ class AwaitedNodes:
             )
             if wait is not None
         ]
-        until_ms = max((until_ms for until_ms, _ in waits), default=0)
+        until_ms, reason = max(waits, key=lambda wait: wait[0], default=(0, ""))
         if until_ms <= now.ms:
             return 0, ""
-
-        _, first_reason = waits[0]
-        return until_ms, first_reason
+        return until_ms, reason
 
     def _track_fenced_nodes(self, now: Now) -> None:
         """Record since when each fenced node has stayed in the view, and forget the others."""
