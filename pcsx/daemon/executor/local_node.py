@@ -64,7 +64,7 @@ from pcsx.pe.transition import REPORTED
 from pcsx.ring.port import Note, Priority
 from pcsx.ring.transport.frames import Boot
 from pcsx.text.released_texts import PROBE_NOT_RECORDED, REPORTED_FAILURE
-from pcsx.values import Now
+from pcsx.values import INFINITY, Now, score_of, score_text
 
 TOOLS: Final = "#tools"
 """Name of the attribute that says why agents cannot call Pacemaker's tools on a node."""
@@ -530,10 +530,13 @@ class LocalNode:
             return ()
         if not self.is_counted(record.resource):
             return ()
+
+        # Users can set the attribute to any text, so it is read as the scheduler reads it.
         suffix = f"{record.resource}#{record.task}_{record.interval_ms}"
-        old = self.attributes.get(f"fail-count-{suffix}", "0")
+        old_count = score_of(self.attributes.get(f"fail-count-{suffix}"))
+
         fatal = record.task == "stop" or (record.task == "start" and self._start_failure_is_fatal())
-        count = "INFINITY" if fatal or old == "INFINITY" else str(int(old) + 1)
+        count = score_text(INFINITY if fatal else old_count + 1)
         return (
             (f"fail-count-{suffix}", count),
             (f"last-failure-{suffix}", str(record.changed_s)),
@@ -569,7 +572,7 @@ def _is_about_operation(attribute: str, operation: str, interval_ms: int) -> boo
     """Return whether a failure *attribute* is for *operation* with *interval_ms* (-1: any)."""
     _, _, suffix = attribute.rpartition("#")  # OPERATION_INTERVAL
     name, _, interval = suffix.rpartition("_")
-    return name == operation and interval_ms in (-1, int(interval))
+    return name == operation and (interval_ms == -1 or interval == str(interval_ms))
 
 
 def _is_instance_of(id: str, resource: str) -> bool:

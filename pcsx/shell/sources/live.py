@@ -28,6 +28,7 @@ from pcsx.protocol import (
     Request,
     WaitIdle,
 )
+from pcsx.values import score_of
 
 if TYPE_CHECKING:
     from pcsx.change.impact.verification import Scope
@@ -60,7 +61,7 @@ def fail_counts(cib: Cib) -> dict[str, int]:
         value = pair.get("value") or ""
         if name.startswith("fail-count-") and value.isdigit():
             resource = name.removeprefix("fail-count-").partition("#")[0]
-            counts[resource] = counts.get(resource, 0) + int(value)
+            counts[resource] = counts.get(resource, 0) + score_of(value)
     return counts
 
 
