@@ -92,12 +92,12 @@ def confirm_moved_node(run: Scene) -> None:
 
     They may lack the votes to fence it: a node that has left regains its vote only from a quorum,
     which needs the moved node. Or fencing is disabled, and no wait is long enough, as for a node
-    that was lost in maintenance mode.
+    that was lost in maintenance mode, or for one of two nodes.
     """
     cluster = run.cluster
     members = {m.id: m.node.member for m in cluster.members() if m.node and m.node.member}
     is_quorate = any(member.cluster_state.quorum.quorate for member in members.values())
-    short = [id for id, member in members.items() if owed_votes(member.cluster_state.config)]
+    short = [id for id, member in members.items() if _cannot_regain_quorum(member)]
     for id, member in members.items():
         if not awaits_fencing(member, cluster):
             continue
@@ -107,6 +107,11 @@ def confirm_moved_node(run: Scene) -> None:
             confirm = ConfirmFence(cluster.machines[id].name)
             cluster.at(4000, partial(cluster.ask, max(others), confirm))
             cluster.at(7000, partial(cluster.power_on, id))
+
+
+def _cannot_regain_quorum(member: Member) -> bool:
+    is_unfenced_pair = member.ring.log.solo.target is not None and not member.cluster_state.fencing
+    return is_unfenced_pair or bool(owed_votes(member.cluster_state.config))
 
 
 def _waits_forever(member: Member, lost: int) -> bool:
