@@ -14,16 +14,17 @@ resource out of its group, that order still holds for the stops that the change 
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from typing import Final
 
 from pcsx.cib.resources.removals import Removal
 from pcsx.cib.resources.stop_order import reachable
 from pcsx.pe.actions.probes import nodes_written_by_pcsx
+from pcsx.pe.constraints.dependencies import dependency_relations, transitive_dependencies
 from pcsx.pe.constraints.former_orders import FormerOrders, ResourceStates
 from pcsx.pe.explain.notes import note
 from pcsx.pe.flags import OPTIONAL
-from pcsx.pe.model import Action, Primitive, ResourceDiscovery, Role, WorkingSet
+from pcsx.pe.model import Action, Primitive, Resource, ResourceDiscovery, Role, WorkingSet
 from pcsx.pe.reasons import Why
 
 REMOVAL_STUCK: Final = (
@@ -158,14 +159,28 @@ def _possible_replacements(
     if not agents:
         return {}
 
+    # The stop would wait for these resources, and they for the stop.
+    carriers = _carriers(work, (rsc for id in stopping for rsc in state.running(id)))
     return {
         rsc.base_id: agents[rsc.agent]
         for top in work.resources
         for rsc in top.primitives()
         if rsc.agent in agents
-        and not (rsc.removed or rsc.is_connection)
+        and not (rsc.removed or rsc.is_connection or rsc.topmost in carriers)
         and not any(instance.known or instance.active for instance in state.instances(rsc.base_id))
     }
+
+
+def _carriers(work: WorkingSet, services: Iterable[Primitive]) -> set[Resource]:
+    """Return the top-level resources without which the nodes of *services* cannot be reached."""
+    connections = [node.connection for rsc in services for node in rsc.active if node.connection]
+    if not connections:
+        return set()
+
+    before = dependency_relations(work)[0]
+    needed = [*connections, *(rsc.launcher for rsc in connections if rsc.launcher is not None)]
+    indirect = [other for rsc in needed for other in transitive_dependencies(rsc, before)]
+    return {rsc.topmost for rsc in (*needed, *indirect)}
 
 
 def _withhold_probes(work: WorkingSet, state: ResourceStates, waiting: dict[str, str]) -> Waiting:

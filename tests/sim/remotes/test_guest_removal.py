@@ -151,3 +151,17 @@ def test_a_removed_guest_stays_connected_for_its_probes():
     delete(cluster, "vm-meta")
     wait_until_drained(cluster)
     assert [line.split()[3] for line in cluster.trace[since:] if " stop ok" in line] == ["db", "n4"]
+
+
+def test_machine_of_a_guest_is_not_taken_for_the_replacement_of_a_service_inside():
+    """Both have the same agent, and the cleanup leaves the machine without a history."""
+    cluster = hosted(count=1)
+    failing = cluster.scripted_agents.failing
+    failing |= {(1, "vm", "monitor"), (1, "vm", "stop")}
+    cluster.until(lambda: "vm stop failed" in cluster.tail(), 20_000)
+    delete(cluster, "db")
+
+    failing.clear()
+    cluster.ask(1, Cleanup())
+    cluster.until(lambda: cluster.online("n2") and cluster.at_rest(), 30_000)
+    assert not cluster.active("db")
