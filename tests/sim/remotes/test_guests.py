@@ -103,7 +103,7 @@ def test_a_guest_node_that_is_removed_leaves_its_machine():
     cluster.until(cluster.at_rest, 20_000)
     call = cluster.ask(1, RemoteRemove("n4", "10.0.0.4"))
     cluster.until(lambda: call.done, 5000)
-    assert call.ok == {"removed": "n4"}
+    assert call.ok == {"removed": "n4", "released": []}
     cluster.until(lambda: 4 not in cluster.credentials, 10_000)
     cluster.until(cluster.at_rest, 20_000)
     host = f"n{host_of(cluster)}"
