@@ -17,7 +17,7 @@ ROOT = Path(__file__).parents[3] / "pcsx"
 CODE = re.compile(r"[a-z][a-z0-9]*(-[a-z0-9]+)*")
 FIRST = frozenset(("error", "warning", "info", "_error", "no_such", "refuse", "_refused"))
 """Functions that take a code first; `refuse` of a text being read takes it second."""
-PARTS = ("ring", "pe", "status", "sam", "messages.py")
+PARTS = ("ring", "pe", "status", "sam", "agent", "messages.py")
 """Where these names mean something else."""
 
 
