@@ -39,8 +39,7 @@ def info(context: RequestContext, request: QuorumInfo, now: Now) -> QuorumReply:
     result["witness"] = witness.described(context)
     if request.lost:
         lost = sorted({node_named(member.cluster_state.config, name).id for name in request.lost})
-        present = member.ring.log.with_witness(member.cluster_state.members)
-        result["foreseen"] = predict_quorum(member.ring.log.voters, present, lost, request.how)
+        result["foreseen"] = predict_quorum(member.cluster_state, member.ring, lost, request.how)
     return result
 
 

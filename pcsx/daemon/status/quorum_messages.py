@@ -109,7 +109,7 @@ def describe_quorum(cluster_state: ClusterState, ring: Ring, pair: Pair, now: No
     """Return sentences about the present quorum and about the loss of each node."""
     voters = ring.log.voters
     quorum = cluster_state.quorum
-    names = names_of(voters.newest)
+    names = names_of(cluster_state, voters)
 
     lines = []
     if quorum.quorate:
@@ -171,13 +171,16 @@ def newer_elsewhere(cluster_state: ClusterState, ring: Ring) -> str:
 
 
 def predict_quorum(
-    voters: Voters, members: Collection[int], lost: Collection[int], how: str = "lost"
+    cluster_state: ClusterState, ring: Ring, lost: Collection[int], how: str = "lost"
 ) -> QuorumForecast:
-    """Predict the state of quorum if the nodes *lost* left *members* at once.
+    """Predict the state of quorum if the nodes *lost* left this partition at once.
 
     *how* is `lost`, `stopped` (a clean shutdown), or `removed` from the configuration.
     """
-    names = names_of(voters.newest)
+    voters = ring.log.voters
+    members = ring.log.with_witness(cluster_state.members)
+    names = names_of(cluster_state, voters)
+
     if how != "lost":
         voters = Voters(_config_after_leaving(voters.newest, lost, removed=how == "removed"))
     remaining = [id for id in members if id not in lost]
@@ -236,9 +239,13 @@ def require_quorum(ring: Ring, members: Collection[int], config: RingConfig) -> 
         raise Refused([Finding.error("quorum-lost", "votes", text, hint=hint)])
 
 
-def names_of(config: RingConfig) -> dict[int, str]:
+def names_of(cluster_state: ClusterState, voters: Voters) -> dict[int, str]:
     """Return the names of the nodes and the witness by id, for texts."""
-    return {node.id: str(node.name) for node in config.nodes} | {WITNESS: "the witness"}
+    # While a node is being removed, the newest configuration lacks it, but it can be a member.
+    ids = (*cluster_state.members, *(node.id for node in cluster_state.config.nodes))
+    names = {id: cluster_state.name_of(id) for id in ids}
+    names |= {node.id: str(node.name) for node in voters.newest.nodes}
+    return names | {WITNESS: "the witness"}
 
 
 def _describe_loss(

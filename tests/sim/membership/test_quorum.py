@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from pcsx.protocol import QuorumExpect, QuorumInfo, QuorumUnblock, QuorumUpdate
+from pcsx.ring.quorum import Voters
 from tests.sim.membership.quorum_support import asked, start_cluster
 
 
@@ -138,3 +141,16 @@ def test_by_the_policy_fence_a_node_without_quorum_ends_its_own_life(policy: str
     cluster.run(9000)
     assert not cluster.machines[3].services
     assert cluster.machines[3].disk.hard.boot_counter > 1
+
+
+@pytest.mark.parametrize("lost", ["n3", "n4"])
+def test_quorum_is_explained_while_the_removal_of_a_member_is_uncommitted(lost: str):
+    cluster = start_cluster(4)
+    log = cluster.machines[2].member.ring.log
+    remaining = replace(log.voters.newest, nodes=log.voters.newest.nodes[:3])
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(type(log), "voters", Voters(log.voters.config, joint=remaining))
+        request = QuorumInfo((lost,), "stopped")
+        call = cluster.ask(2, request)
+        cluster.run(0)
+    assert call.ok["foreseen"]["sentence"].startswith(f"Without {lost}: n1 n2")
