@@ -45,12 +45,18 @@ class RemoteReports(MemberPart):
 
     def status(self, sender: int, node: int, status: messages.NodeStatus, now: Now) -> list[Effect]:
         """Store the *status* of the remote *node*, which the member *sender* forwards."""
-        node_state = self._cluster_state.node_table.nodes.get(node)
+        state = self._cluster_state
+        node_state = state.node_table.nodes.get(node)
         if node_state is not None and status.boot < node_state.boot:
-            return []  # resent in a new view by a member that does not know the newer boot
+            # A daemon that has restarted in isolation may give its container a used number.
+            is_container = any(inner.id == node for inner in state.ledger.remotes.inside)
+            is_renewed = status.boot.counter == node_state.boot.counter and not node_state.present
+            if not (is_container and is_renewed):
+                return []  # resent in a new view by a member that does not know the newer boot
+
         self._takeover.record_status(node, up_to_date=True)
         self._state_writer.store_remote_status(sender, node, status, now)
-        why = f"received the status of {self._cluster_state.name_of(node)}"
+        why = f"received the status of {state.name_of(node)}"
         return self._member_port.control(dc.MembershipChanged(why), now)
 
     def gone(self, sender: int, gone: messages.RemoteGone, now: Now) -> list[Effect]:

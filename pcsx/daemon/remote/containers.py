@@ -411,9 +411,23 @@ class Containers:
             return [
                 Report(Declined(item.term, item.transition, item.action, why)) for item in orders
             ]
-        return [
-            effect for order in orders for effect in self._step(hosted, ExecuteOrder(order), now)
-        ]
+
+        effects = self._renumber_if_outdated(hosted, now)
+        for order in orders:
+            effects += self._step(hosted, ExecuteOrder(order), now)
+        return effects
+
+    def _renumber_if_outdated(self, hosted: _Container, now: Now) -> list[ConnectionEffect]:
+        """Give *hosted* a new boot if its number came from a log that was behind.
+
+        The other members ignore the status of a boot that is older than the last that they know.
+        """
+        last_boot, _ = self._facts.last(hosted.remote)
+        if last_boot <= hosted.boot.counter:
+            return []
+
+        hosted.boot = Boot(last_boot + 1, self._boot.nonce)
+        return [Report(self._status(hosted, now))]
 
     def _step(self, hosted: _Container, event: ExecutorEvent, now: Now) -> list[ConnectionEffect]:
         return self._apply_local_effects(hosted, hosted.local.step(event, now), now)

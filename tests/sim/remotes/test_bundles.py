@@ -42,6 +42,29 @@ def test_another_replica_is_promoted_when_the_host_is_lost(properties: Any, with
     assert len(promoted(cluster)) == 1
 
 
+@pytest.mark.parametrize("restarts", [1, pytest.param(3, marks=pytest.mark.slow)])
+def test_container_is_found_by_a_daemon_whose_log_lacks_its_last_restarts(restarts: int):
+    cluster = bundled()
+    inside = next(name for name in cluster.inside() if name not in promoted(cluster))
+    host = cluster.machines[host_of(cluster, inside)]
+    host.disk.failing = "read-only file system"
+    for _ in range(restarts):
+        cluster.end_container(inside.partition("/")[0])
+        cluster.run(5000)
+        assert inside in host.services
+
+    # The new daemon probes the container before it has heard from the other nodes.
+    host.disk.failing = ""
+    cluster.kill(host.id)
+    cluster.partition((host.id,), tuple({1, 2, 3} - {host.id}))
+    cluster.boot(host.id)
+    cluster.run(1000)
+    cluster.partition()
+    cluster.run(10_000)
+    assert cluster.at_rest() and not cluster.judge.fencings
+    assert not cluster.remote_judge.disagreement()
+
+
 def test_a_restart_of_the_host_s_daemon_touches_no_container():
     cluster = bundled()
     before = cluster.inside()
