@@ -6,6 +6,7 @@ agent was made to fail, because a cleanup would also release a service that is h
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Final
 
 from lxml import etree
@@ -25,6 +26,8 @@ from tests.sim.swarm.traits import Trait
 
 TIDY_MS: Final = 8000
 LOOK_MS: Final = 200
+UNFENCEABLE_MS: Final = 30_000
+"""How long the operator waits for a remote node without a fence device to be reconnected."""
 STAYS_EVERY: Final = 10
 """One in so many seeds is watched for a while after it has recovered."""
 _HOLDS: Final = etree.XPath(
@@ -52,6 +55,7 @@ class Recovery:
         self._traits = traits
         self._names = {trait.name for trait in traits}
         self._is_release_due = False
+        self._began_ms = scene.cluster.now_ms
 
     def run(self) -> None:
         """End the faults, and let time pass until all is well."""
@@ -139,6 +143,7 @@ class Recovery:
         if self._names & _TICKET_EVENTS:
             cluster.ask(machine.id, TicketSet(TICKET, _GRANTED))
         self._confirm_deleted_nodes(machine)
+        self._confirm_unfenceable_remotes(machine)
         self._confirm_left_services(machine)
         if any(trait.needs_cleanup for trait in self._traits):
             roles.stop_deleted_spare_by_hand(cluster)
@@ -154,6 +159,23 @@ class Recovery:
             if machine.name in deleted:
                 self._cluster.switch_off(machine)
                 self._cluster.ask(member.id, ConfirmFence(machine.name))
+
+    def _confirm_unfenceable_remotes(self, member: Machine) -> None:
+        """Do what the manual asks for if only watchdogs fence, and a remote node stays lost."""
+        cluster = self._cluster
+        is_overdue = cluster.now_ms >= self._began_ms + UNFENCEABLE_MS
+        if "watchdog-fencing" not in self._names or not is_overdue:
+            return
+
+        state = member.member.cluster_state
+        failed = {
+            case.target for case in state.ledger.fencings.values() if case.verdict == "failed"
+        }
+        for machine in self._scene.remotes:
+            if machine.node_id in failed and machine.powered and not cluster.online(machine.name):
+                cluster.power_off(machine.id)
+                cluster.ask(member.id, ConfirmFence(machine.name))
+                cluster.at(TIDY_MS // 2, partial(cluster.power_on, machine.id))
 
     def _confirm_left_services(self, member: Machine) -> None:
         """Do what the status asks for if a node left services running, and was then removed."""
