@@ -51,7 +51,7 @@ def explain_move_refusal(
         return ""
 
     # With quorum, the old boot can be fenced or confirmed down, so wait for that.
-    if log.solo.target is not None or log.voters.have_quorum(log.with_witness(state.members)):
+    if log.solo.target is not None or _can_have_quorum(state, log):
         if is_idle and not can_fence:
             return ""
         return (
@@ -70,3 +70,12 @@ def explain_move_refusal(
             f"current address and could form a quorum with {names}. Start {names} first"
         )
     return ""
+
+
+def _can_have_quorum(state: ClusterState, log: Log) -> bool:
+    """Return whether the present members can elect a leader."""
+    # With `wait_for_all`, members that have all restarted wait for the very node that has moved.
+    reports = (log.log_states.get(id) for id in state.members if id != state.me)
+    if log.blocked and all(report is not None and report.blocked for report in reports):
+        return False
+    return log.voters.have_quorum(log.with_witness(state.members))

@@ -134,6 +134,16 @@ def test_a_machine_that_moved_is_found(count: int, how: str):
     )
 
 
+def test_machine_that_moved_during_a_blackout_is_found_by_nodes_that_wait_for_all():
+    cluster = started(3, options=(("wait_for_all", "1"),))
+    for id in cluster.machines:
+        cluster.power_off(id)
+    cluster.readdress(cluster.machines[2])
+    cluster.boot()
+    moved_host = cluster.machines[2].host
+    cluster.until(lambda: is_whole(cluster) and moved_host in hosts(cluster, 1), 40_000)
+
+
 def pair_with_witness() -> tuple[Cluster, Machine, Machine]:
     """Return the cluster, its leader and the other node."""
     cluster = started(2)
