@@ -178,10 +178,15 @@ class Recovery:
                 cluster.at(TIDY_MS // 2, partial(cluster.power_on, machine.id))
 
     def _confirm_left_services(self, member: Machine) -> None:
-        """Do what the status asks for if a node left services running, and was then removed."""
+        """Do what the status asks for if a removed node is not known to have stopped its services.
+
+        It has left them running, or has come back after `--force` had confirmed it to be off.
+        """
         state = member.member.cluster_state
         records = left_running.read(state.ledger.tickets)
-        names = {state.last_name_of(record.node) for record in records}
+        boots = state.ledger.boots
+        returned = [id for id, boot in boots.over.items() if boots.newest(id) > boot]
+        names = {state.last_name_of(id) for id in (*returned, *(record.node for record in records))}
         for hold in held_resources_of(state):
             resource, node = hold["resource"], hold["node"]
             if hold["removed"] and node in names and node not in self._cluster.active(resource):
