@@ -15,6 +15,7 @@ from pcsx.daemon import events
 from pcsx.daemon.member.member import Member
 from pcsx.protocol import ClusterForceNew, Fence, KeyRotate, NodeRemove, QuorumUpdate, Request
 from pcsx.ring.port import Damage, HardState
+from pcsx.text.released_texts import MANUAL_DEVICE
 from tests.sim.cluster import Call, Cluster, set_property
 from tests.sim.judge import voters_on
 from tests.sim.machine import Machine
@@ -613,6 +614,16 @@ def power_on_standbys(run: Scene) -> None:
         for id in run.ids:
             if run.cluster.machines[id].node_id in off & repeated:
                 run.cluster.power_on(id)
+
+        # The same goes for a remote node, also if a cleanup has reset the count since.
+        switched_off = {
+            case.target
+            for case in fencings
+            if (case.action, case.verdict) == ("off", "done") and case.device != MANUAL_DEVICE
+        }
+        for machine in run.remotes:
+            if machine.node_id in switched_off:
+                run.cluster.power_on(machine.id)
 
 
 def begin_anew(run: Scene) -> None:
