@@ -115,6 +115,13 @@ def _cannot_regain_quorum(member: Member) -> bool:
 
 
 def _waits_forever(member: Member, lost: int) -> bool:
+    # Nothing can fence a node without a device that was lost before it had armed its watchdog.
+    state = member.cluster_state
+    cases = [case for case in state.ledger.fencings.values() if case.target == lost]
+    has_device = member.fences.fencer.known.devices_on_any_node(state.name_of(lost))
+    if not has_device and any(case.verdict == "failed" for case in cases):
+        return True
+
     wait = member.controller.takeover_waits.wait_of(lost)
     return wait is not None and wait.wait_ms is None
 
