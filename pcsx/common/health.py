@@ -39,6 +39,11 @@ class Condition(StrEnum):
     LOW_SPACE = "low-space"
     """A lack of disk space prevents a promotion or a base backup."""
     MIGRATING = "migrating"
+    SUSPENDED = "suspended"
+    """The storage holds back all writes for now, so whatever uses it is waiting, not failing.
+
+    No released node acts on this condition, so it has no phrase.
+    """
 
     @property
     def phrase(self) -> str:
