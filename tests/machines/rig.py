@@ -282,7 +282,7 @@ class Machines:
 
     def connect(self, address: str, port: int, timeout_s: float = 5) -> socket.socket:
         """Return a connection from a place on the machines' network that is none of them."""
-        with _inside_of(self.space):
+        with inside_of(self.space):
             client = socket.socket()
         client.settimeout(timeout_s)
         try:
@@ -333,7 +333,7 @@ def _is_alive(group: int) -> bool:
 
 
 @contextlib.contextmanager
-def _inside_of(space: str) -> Iterator[None]:
+def inside_of(space: str) -> Iterator[None]:
     """Have this thread make sockets in the named network namespace."""
     libc = ctypes.CDLL(None, use_errno=True)
     with open("/proc/thread-self/ns/net") as home, open(f"/run/netns/{space}") as there:
