@@ -51,6 +51,19 @@ class Condition(StrEnum):
         return HEALTH_PHRASES[self].wording()
 
 
+class VolumeState(TypedDict):
+    """What one instance of a mirrored volume knows about it. Null is unknown."""
+
+    name: str
+    role: Literal["primary", "standby", "spare"]
+    size_bytes: int | None
+    """The size of the file system, on the primary."""
+    free_bytes: int | None
+    resync_percent: int | None
+    """How much of the data the copy that is being resynchronized has. Null without a resync."""
+    is_encrypted: bool
+
+
 class ReplicaState(TypedDict, total=False):
     """What one instance of a replicated service knows about itself, whether promoted or not.
 
@@ -78,6 +91,7 @@ class ReplicaState(TypedDict, total=False):
     """Whether it is meant never to be promoted, as a delayed replica is."""
     lost_slots: list[str]
     """The logical slots that a switchover from this primary, or to this replica, would drop."""
+    volume: VolumeState
 
 
 class HealthFields(TypedDict):

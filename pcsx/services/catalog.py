@@ -120,6 +120,7 @@ SELF_LIMITING_AGENTS: Final = _select(lambda agent: agent.limits_own_calls)
 COMMAND_AGENTS: Final = _select(lambda agent: agent.runs_command)
 AGENTS_WITH_PROTECTED_RECORDS: Final = _select(lambda agent: agent.has_protected_records)
 
+RECORD_PREFIXES: Final = tuple(filter(None, (known.record_prefix for known in SERVICES.values())))
 SERVICE_QUERIES: Final = {
     name: argv for service in SERVICES.values() for name, argv in service.queries
 }

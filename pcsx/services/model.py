@@ -106,6 +106,11 @@ class ServiceDescription(NamedTuple):
     """Read-only commands for `MachineFacts.query`, by name. `{}` stands for the argument."""
     records: tuple[tuple[str, str], ...] = ()
     """Patterns for agent types, and for their records that are not named after a resource."""
+    record_prefix: str = ""
+    """Begins the names of its agent's cluster properties and node attributes (`ocf/records.py`).
+
+    They outlive the resource, are never taken from a backup, and are closed to lesser roles.
+    """
 
 
 def parse_key(name: str) -> AgentKey:

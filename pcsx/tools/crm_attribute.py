@@ -21,7 +21,7 @@ from pcsx.cib.properties.attributes import (
 from pcsx.cib.state.transient import Update, apply_increment
 from pcsx.tools.arguments import Arguments
 from pcsx.tools.call import Program, ToolCall
-from pcsx.tools.exits import FAILED_TEXT, NO_SUCH, NO_SUCH_TEXT, UNSUPPORTED, ToolError
+from pcsx.tools.exits import FAILED_TEXT, NO_SUCH, NO_SUCH_TEXT, OLD, UNSUPPORTED, ToolError
 from pcsx.tools.markup import element, joined
 from pcsx.tools.port import NodeFacts, ToolResult, shown
 
@@ -29,6 +29,7 @@ OPTIONS: Final = """
     name|attr-name|n= pattern|P= promotion|p? id|attr-id|i= set-name|s= node|node-uname|uname|N|U+
     type|lifetime|t|l= utilization|z query|get-value|G update|attr-value|v= delete|delete-attr|D
     default|d= score wait|W? all|a quiet|q|Q resource|r= force|f inhibit-policy-engine|!
+    expect=
 """
 _SCOPES: Final = {
     "reboot": "status",
@@ -68,7 +69,20 @@ def crm_attribute(call: ToolCall) -> ToolResult:
 
     if command == "update" and not names and "pattern" not in options:
         raise _not_found_error()
+    if "expect" in options:
+        _require_value(attributes, name, options["expect"])
     return attributes.changed(names, options["update"] if command == "update" else None)
+
+
+def _require_value(attributes: _AttributeSet, name: str, expected: str) -> None:
+    """Refuse the change unless *name* has the *expected* value. Pacemaker lacks this option.
+
+    A call that loses a race is run again on the winner's configuration, so this is atomic.
+    """
+    if not name or attributes.scope == "status":
+        raise ToolError("--expect needs the name of a permanent value")
+    if attributes.values.get(name, "") != expected:
+        raise ToolError(f"{name} does not have the expected value", OLD)
 
 
 def _name(call: ToolCall) -> str:

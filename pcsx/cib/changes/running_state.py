@@ -41,6 +41,7 @@ from pcsx.cib.state import tickets
 from pcsx.cib.state.status import placed
 from pcsx.common.lean import dataclass
 from pcsx.common.watchdog_tests import LAST_TEST
+from pcsx.services.catalog import RECORD_PREFIXES
 
 CLUSTER_FACTS: Final = frozenset(
     (
@@ -240,6 +241,8 @@ def _find_records(cib: Cib, current: Cib, agent_names: AgentNames) -> dict[Recor
 def _owner(key: RecordKey, pair: Element, owners: list[RecordOwners]) -> str | None:
     """Return the owner of the record *key*, or None if its name is not that of a record."""
     if key.name in (_REQUESTS if key.node else CLUSTER_FACTS):
+        return ""
+    if key.name.startswith(RECORD_PREFIXES):  # without an owner, a saved value is never adopted
         return ""
     if key.node and any(
         word.startswith(_RESTART_PREFIX) for word in (key.name, pair.get("id", ""))

@@ -14,7 +14,7 @@ from lxml import etree
 
 from pcsx.cib.changes.agent_records import RecordOwners
 from pcsx.cib.elements import RESOURCES
-from pcsx.services.catalog import COMMAND_AGENTS
+from pcsx.services.catalog import COMMAND_AGENTS, RECORD_PREFIXES
 
 OWN_PREFIX: Final = "pcsx-"
 """Prefix of the names and set ids in which pcsx keeps its own state."""
@@ -52,6 +52,8 @@ class Controls(RecordOwners):
             return None
         pair_set, set_owner, *_ = (*element.iterancestors(), element, element)
         if pair_set.tag == "cluster_property_set" or set_owner.tag == "node":
+            if name.startswith(RECORD_PREFIXES):
+                return self._tree.find("configuration/resources")
             owner = self.owner_of(name)
             return self.resources[owner] if self.is_database(owner) else None
         if pair_set.tag == "instance_attributes" and name in PROTECTED_DATABASE_PARAMETERS:

@@ -21,9 +21,14 @@ from typing import Final
 from pcsx.common.health import AgentHealth
 from pcsx.services.ocf.call import ActionFailed, as_caller
 
+_EXIT_OUTDATED: Final = 103
 _EXIT_NOT_SET: Final = 105
 
 _Launcher = Callable[[str, list[str]], int | None]
+
+
+class OutdatedValue(ActionFailed):
+    """A change was refused, because it was based on a value that has since been replaced."""
 
 
 def call_tool(name: str, *arguments: str) -> str:
@@ -32,7 +37,8 @@ def call_tool(name: str, *arguments: str) -> str:
     with as_caller():
         status, output, errors = _call(directory, name, arguments)
     if status not in (0, _EXIT_NOT_SET):
-        raise ActionFailed(errors.strip() or f"{name} exited with status {status}")
+        failure = OutdatedValue if status == _EXIT_OUTDATED else ActionFailed
+        raise failure(errors.strip() or f"{name} exited with status {status}")
     return output.strip()
 
 
