@@ -1,4 +1,4 @@
-"""A single attempt of a health check: HTTP, TCP, a command, link state, or ping.
+"""A single attempt of a health check: HTTP, TCP, UDP, a command, link state, or ping.
 
 An attempt blocks, and returns the reason why it failed, or "" if it passed. Only a command check
 starts a process. `http.client` is used only if the body matters, because it triples the cost of an
@@ -25,6 +25,7 @@ from typing import TYPE_CHECKING, Final, cast
 from urllib.parse import quote, unquote, unquote_to_bytes, urlsplit
 
 from pcsx.checker.lookup import Address, Resolver
+from pcsx.checker.udp_sockets import has_udp_listener
 from pcsx.cib.resources.health_checks import Check
 from pcsx.text.redact import redacted, secrets_in, without_values
 from pcsx.values import parse_bool
@@ -78,7 +79,7 @@ def _left_s(deadline: float) -> float:
 
 
 def server_of(check: Check) -> tuple[str, int]:
-    """Return the host and the port that an HTTP or TCP check connects to."""
+    """Return the host and the port that an HTTP, TCP or UDP check tests."""
     url = urlsplit(check.target)
     return url.hostname or "", url.port or (443 if check.kind == "https" else 80)
 
@@ -113,10 +114,33 @@ def _tcp(check: Check) -> _Attempt:
     def connect(address: Address, deadline: float) -> str:
         with socket.socket(address[0]) as sock:
             sock.settimeout(_left_s(deadline))
-            sock.connect(address[1])
+            try:
+                sock.connect(address[1])
+            except ConnectionRefusedError as error:
+                raise _with_udp_hint(error, address) from None
         return ""
 
     return lambda deadline: host.try_addresses(deadline, connect)
+
+
+def _with_udp_hint(error: ConnectionRefusedError, address: Address) -> OSError:
+    with contextlib.suppress(OSError):
+        if has_udp_listener(address):
+            hint = f"the port is open only for UDP, as in port={address[1][1]}/udp or udp://"
+            return OSError(error.errno, f"{error.strerror}; {hint}")
+    return error
+
+
+def _udp(check: Check) -> _Attempt:
+    name, port = server_of(check)
+    host = _Host(name, port)
+
+    def find_listener(address: Address, _deadline: float) -> str:
+        if not has_udp_listener(address):
+            raise OSError(errno.ECONNREFUSED, f"nothing is listening on UDP port {port}")
+        return ""
+
+    return lambda deadline: host.try_addresses(deadline, find_listener)
 
 
 # --- HTTP
@@ -337,6 +361,7 @@ _KINDS: Final[dict[str, Callable[[Check], _Attempt]]] = {
     "http": _http,
     "https": _http,
     "tcp": _tcp,
+    "udp": _udp,
     "command": _command,
     "link": _link,
     "ping": _ping,

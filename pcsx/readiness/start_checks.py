@@ -359,7 +359,8 @@ def _probable_ports(
     ports = {int(text) for name in PORT_PARAMETERS if _is_port(text := params.get(name, ""))}
     for entry in health_checks:
         url = urlsplit(entry.check.target)
-        if url.hostname in ("localhost", "127.0.0.1", "::1", *addresses):
+        is_local = url.hostname in ("localhost", "127.0.0.1", "::1", *addresses)
+        if is_local and entry.check.kind != "udp":  # these ports are tested with TCP
             ports.add(url.port or (443 if entry.check.kind == "https" else 80))
     return tuple(sorted(ports))
 

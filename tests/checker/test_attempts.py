@@ -209,3 +209,33 @@ def test_silent_name_server_delays_no_attempt(monkeypatch):
 
 def test_every_kind_of_check_can_be_run():
     assert set(KINDS) == set(attempts._KINDS)
+
+
+@pytest.mark.parametrize(
+    ("bound", "checked", "passes"),
+    [
+        ("127.0.0.1", "127.0.0.1", True),
+        ("0.0.0.0", "127.0.0.2", True),
+        ("127.0.0.1", "127.0.0.2", False),
+        ("0.0.0.0", "192.0.2.9", False),
+    ],
+)
+def test_udp_check_passes_only_while_a_local_socket_listens_there(bound, checked, passes):
+    with socket.socket(type=socket.SOCK_DGRAM) as server:
+        server.bind((bound, 0))
+        check = f"udp://{checked}:{server.getsockname()[1]}"
+        assert (tried(check) == "") is passes
+    assert tried(check)
+
+
+def test_udp_client_is_not_taken_for_a_server():
+    with socket.socket(type=socket.SOCK_DGRAM) as client:
+        client.connect(("127.0.0.1", 9))
+        assert "nothing is listening" in tried(f"udp://127.0.0.1:{client.getsockname()[1]}")
+
+
+def test_tcp_check_of_a_udp_port_says_so():
+    with socket.socket(type=socket.SOCK_DGRAM) as server:
+        server.bind(("127.0.0.1", 0))
+        port = server.getsockname()[1]
+        assert f"port={port}/udp" in tried(f"tcp://127.0.0.1:{port} timeout=60s")

@@ -35,7 +35,7 @@ UNIMPLEMENTED: Final = 3
 _JOURNAL: Final = ("journalctl", "--quiet", "--no-pager", "--output=short-iso", "--lines=50")
 _UNIT_PROPERTIES: Final = (
     "LoadState,UnitFileState,ActiveState,ExecStart,ExecStop,ExecStopPost,KillMode,"
-    "TimeoutStartUSec,TimeoutStopUSec"
+    "TimeoutStartUSec,TimeoutStopUSec,Type,RemainAfterExit,Unit"
 )
 QUERIES: Final = {
     "addresses": ("ip", "-json", "address", "show"),

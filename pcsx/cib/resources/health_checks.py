@@ -44,7 +44,10 @@ UNSURE: Final = "unsure"
 """The transitional result: the check has started to fail, or to pass again."""
 FAILS: Final = "fails"
 
-FORMS: Final = "http://HOST/PATH, https://…, tcp://HOST:PORT, link:DEVICE, ping:HOST or -- COMMAND"
+FORMS: Final = (
+    "http://HOST/PATH, https://…, tcp://HOST:PORT, udp://HOST:PORT, link:DEVICE, ping:HOST "
+    "or -- COMMAND"
+)
 _COMMON_OPTIONS: Final = ("interval", "timeout", "misses", "on-fail")
 _SERVICE_OPTIONS: Final = (*_COMMON_OPTIONS, "start", "role")
 _SHORTEST_MS: Final = 100
@@ -64,7 +67,7 @@ class Check:
 
     @property
     def kind(self) -> str:
-        """Return http, https, tcp, link, ping or command."""
+        """Return http, https, tcp, udp, link, ping or command."""
         return "command" if self.command else self.target.partition(":")[0].lower()
 
     @property
@@ -239,11 +242,11 @@ def _expected_url(check: Check) -> str:
         if (
             url.port != 0
             and _is_host(url.hostname or "")
-            and (check.kind != "tcp" or is_host_and_port)
+            and (check.kind not in ("tcp", "udp") or is_host_and_port)
         ):
             return ""
-    if check.kind == "tcp":
-        return "tcp://HOST:PORT"
+    if check.kind in ("tcp", "udp"):
+        return f"{check.kind}://HOST:PORT"
     return (
         f"{check.kind}://HOST[:PORT][/PATH]; in a password, encode /, ? and # as %2F, %3F and %23"
     )
@@ -265,6 +268,7 @@ KINDS: Final = {
         (*_SERVICE_OPTIONS, "status", "contains", "host", "sni", "verify"), _expected_url
     ),
     "tcp": CheckKind(_SERVICE_OPTIONS, _expected_url),
+    "udp": CheckKind(_SERVICE_OPTIONS, _expected_url),
     "command": CheckKind(_SERVICE_OPTIONS, lambda _: ""),
     "link": CheckKind(("interval", "misses", "on-fail"), _expected_device, is_network=True),
     "ping": CheckKind(_COMMON_OPTIONS, _expected_host, is_network=True),

@@ -16,7 +16,7 @@ from pcsx.cib.edit import nodes, read
 from pcsx.cib.edit.procedures import LOCKS
 from pcsx.cib.resources.health_checks import CHECKER, CHECKER_AGENT
 from pcsx.cib.sections import with_configuration
-from pcsx.cib.security.access import has_write_permission, readable
+from pcsx.cib.security.access import Rights, has_write_permission, readable
 from pcsx.cib.security.change_rights import forbidden_places
 from pcsx.cib.security.subject import Subject
 from pcsx.daemon.changes.unconfirmed_changes import stopped_by_failures
@@ -27,6 +27,8 @@ from pcsx.readiness.endpoints import client_ports
 
 ROLLBACK_TIME: Final = timedelta(minutes=10)
 """How long after its last commit a command may still be rolling back."""
+_RECIPE_AGENTS: Final = ("ocf:pcsx:facts", ":".join(CHECKER_AGENT))
+"""With these, a recipe reads files on the nodes and tries its health checks."""
 
 
 def may_be_safeguard(request: Request, cib: Cib, subject: Subject) -> bool:
@@ -53,6 +55,8 @@ def as_safeguard(
                 return request
         case RunMonitors(resources=ids) if visible_ids.issuperset(ids):
             return request
+        case RunAgent(agent) if agent in _RECIPE_AGENTS and _may_run_commands(cib, subject):
+            return request
         case RunAgent():
             # Any other check could run a command as root, or scan the network.
             for port in client_ports(visible, wall):
@@ -63,8 +67,10 @@ def as_safeguard(
                     return replace(probe, node=request.node)
         case Cleanup(id, node) if request == Cleanup(id, node, strict=True) and id in visible_ids:
             return request if id in _stranded_by(subject, state, wall) else None
-        case CheckReadiness(_, text, ids) if text and ids:
+        case CheckReadiness(_, text, ids) if text and (ids or _may_run_commands(cib, subject)):
             new = with_configuration(visible, Cib.from_bytes(text.encode()))
+            ids = ids or tuple(id for id, _ in read.agents_everywhere(new))
+
             # Agents run as root with these parameters, so they must pass all checks of a commit.
             replica = state.ledger.replica.copy()
             replica.judge(
@@ -83,8 +89,15 @@ def as_safeguard(
 
             whole = without_histories(with_configuration(state.document(), replica.tip))
             if set(read.resource_ids(readable(whole, subject))).issuperset(ids):
-                return replace(request, cib=whole.to_bytes().decode())
+                return replace(request, cib=whole.to_bytes().decode(), resources=ids)
     return None
+
+
+def _may_run_commands(cib: Cib, subject: Subject) -> bool:
+    """Return whether *subject* may write all resources, and so can have root run any program."""
+    resources = cib.tree.find("configuration/resources")
+    rights = Rights(cib, subject)
+    return resources is not None and all(map(rights.may_write, resources.iter("*")))
 
 
 def _stranded_by(subject: Subject, state: ClusterState, wall: datetime) -> list[str]:

@@ -56,7 +56,8 @@ class Application(NamedTuple):
         settings = {
             "Type": "exec",
             "ExecStart": " ".join(map(_quote, self.argv)),
-            "User": self.user,
+            # systemd sets HOME, USER and LOGNAME only if the unit names a user.
+            "User": self.user or "root",
             "WorkingDirectory": self.directory,
             "EnvironmentFile": self.env_file,
             "TimeoutStopSec": f"{self.stop_timeout_ms}ms",

@@ -19,6 +19,7 @@ from pcsx.readiness.machine import unit_stops
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
 from pcsx.services.app.config import APP_AGENT, PARAMETERS, Application
+from pcsx.services.app.readiness import UNWATCHED, is_unwatched
 from pcsx.services.recipes.common_parts import GroupPart, UnitServer
 from pcsx.services.recipes.part import CheckPart, Gathered, RecipePart
 from pcsx.services.recipes.template import (
@@ -36,7 +37,10 @@ _DATA_HINT: Final = (
 )
 _KILL_S: Final = 10
 """The time that a stop has left once systemd sends SIGKILL."""
-_SHELL_SYNTAX: Final = r"[|&;<]+|[12&]?>.*|(\S+=)?\$\{?\w+\}?"
+_SHELL_SYNTAX: Final = r"[|&;<]+|[12&]?>.*|.*[;&]|(\S+=)?~\w*(/.*)?|.*/[^/]*\*.*"
+"""An unquoted word that is an operator, a redirection, a home directory or a file pattern."""
+_SUBSTITUTION: Final = r"(?<!\\)(\$[A-Za-z_{(]|`)"
+_SHELL_SCRIPT: Final = r"\b(ba|da|a|z|k)?sh\s+(-\w+\s+)*-\w*c\s"
 
 
 class ApplicationServer(UnitServer):
@@ -68,7 +72,7 @@ class ApplicationServer(UnitServer):
             "start_s": str(max(map(unit_stops.start_timeout_s, settings))),
             "stop_s": str(max(map(unit_stops.stop_timeout_s, settings))),
         }
-        return timeouts, [*_check_stops(name, units)]
+        return timeouts, [*_check_stops(name, units), *_check_is_watched(values, units)]
 
     def derive(self, values: Values) -> Values:
         if bool(values["command"]) == bool(values["unit"]):
@@ -144,13 +148,26 @@ def _describe_command(values: Values) -> Values:
 
 
 def _check_shell_syntax(values: Values) -> Iterator[Finding]:
-    unquoted = re.sub(r"""'[^']*'|"[^"]*\"""", "quoted", values["command"])
-    if any(re.fullmatch(_SHELL_SYNTAX, word) for word in unquoted.split()):
+    if _has_shell_syntax(values["command"]):
         text = (
-            "no shell runs the command, so the program receives $, |, > and & as they are. "
+            "no shell runs the command, so the program receives $, ~, *, |, > and & as they are. "
             "To use a shell, write command='sh -c \"exec ...\"'"
         )
         yield Finding.warning("recipe-value", "command", text)
+
+
+def _has_shell_syntax(command: str) -> bool:
+    """Return whether a shell would pass the program other words than systemd does."""
+    quotation = r"""'[^']*'|"(?:\\.|[^"\\])*\""""
+    unquoted = re.sub(quotation, "quoted", command)
+    if any(re.fullmatch(_SHELL_SYNTAX, word) for word in unquoted.split()):
+        return True
+
+    # A shell substitutes within double quotes too. In the script of `sh -c`, that shell does it.
+    is_script = re.search(_SHELL_SCRIPT, unquoted) is not None
+    double_quoted = [text for text in re.findall(quotation, command) if text.startswith('"')]
+    exposed = [unquoted] if is_script else [unquoted, *double_quoted]
+    return any(re.search(_SUBSTITUTION, text) for text in exposed)
 
 
 def _check_stops(name: str, units: dict[str, Values]) -> Iterator[Finding]:
@@ -164,6 +181,12 @@ def _check_stops(name: str, units: dict[str, Values]) -> Iterator[Finding]:
         text = f"on {listed(nodes)}, {unmet.text}"
         hint = f"Run on {', '.join(nodes)}:\n    {unmet.fix}"
         yield Finding.error("recipe-value", "unit", text, hint=hint, force="recipe-value")
+
+
+def _check_is_watched(values: Values, units: dict[str, Values]) -> Iterator[Finding]:
+    if not (values["port"] or values["url"]) and any(map(is_unwatched, units.values())):
+        hint = "Add port=, such as port=51820/udp, or see pcsx resource check add --help."
+        yield Finding.warning("recipe-value", "unit", UNWATCHED.format(values["unit"]), hint=hint)
 
 
 def _list_members(values: Values, cib: Cib | None) -> list[str]:

@@ -12,7 +12,10 @@ from pcsx.readiness.machine.service_checks import (
     ServiceChecks,
     check_settings,
 )
+from pcsx.readiness.start_checks import StartCheck
 from pcsx.services.app.config import Application
+
+UNWATCHED: Final = "{} leaves no process and has no health check, so a failure would go unnoticed"
 
 
 def unmet_by_resource(params: Mapping[str, str], node: MachineFacts) -> Iterator[Unmet]:
@@ -30,4 +33,17 @@ def unmet_by_resource(params: Mapping[str, str], node: MachineFacts) -> Iterator
             yield Unmet(f"systemd misreads {path}, which has a byte order mark", is_risk=True)
 
 
-CHECKS: Final = ServiceChecks(needs={"ocf:pcsx:app": check_settings(unmet_by_resource)})
+def is_unwatched(unit: Mapping[str, str]) -> bool:
+    """Return whether systemd reports a *unit* as active, whatever becomes of what it has set up."""
+    return (unit.get("Type"), unit.get("RemainAfterExit")) == ("oneshot", "yes")
+
+
+def unmet_by_unit(check: StartCheck, name: str, node: MachineFacts) -> Iterator[Unmet]:
+    """Require a process or a health check, without which no failure would cause a failover."""
+    if not check.health_checks and is_unwatched(node.unit_properties("unit-start", name)):
+        yield Unmet(UNWATCHED.format(name), is_unknown=True)
+
+
+CHECKS: Final = ServiceChecks(
+    needs={"ocf:pcsx:app": check_settings(unmet_by_resource)}, every_unit=unmet_by_unit
+)

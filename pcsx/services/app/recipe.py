@@ -20,7 +20,7 @@ _VALUES: Final = f"""command=: the program and its arguments; it must stay in th
     ip=: a virtual IP that moves with the program
     prefix=: the prefix length of the network, such as 24
     nic=: the interface for the virtual IP
-    port=: the TCP port to check
+    port=: the port to check, such as 8080 or 51820/udp
     url=: the URL to check, or only its path, such as /health
     data=: none, if the program does not need the files on its node after a failover
     requires=: nothing, if a brief second copy is harmless; it then fails over without fencing"""

@@ -8,14 +8,25 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from ipaddress import ip_address
 from typing import Final
+from urllib.parse import urlsplit
 
+from pcsx.cib.document import Cib
 from pcsx.cib.resources import health_checks as checks
+from pcsx.common.releases import UDP_CHECKS
 from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
-from pcsx.services.recipes.part import CheckPart, RecipePart
-from pcsx.services.recipes.template import ANY_TEXT, Values, invalid_value, substitute
+from pcsx.services.recipes.part import CheckPart, Gathered, RecipePart
+from pcsx.services.recipes.template import (
+    ANY_TEXT,
+    Values,
+    invalid_value,
+    require_feature_level,
+    substitute,
+)
 from pcsx.shell.crm.lexer import quote
 
 _CHECK: Final = f"{checks.PREFIX}0"
@@ -86,11 +97,23 @@ class ClientCheck(CheckPart):
     def __init__(self, hint: str = "") -> None:
         self._hint = hint
 
+    def gather(self, values: Values, cib: Cib | None, nodes: Sequence[MachineFacts]) -> Gathered:
+        server = substitute(UnitServer.resource, values)
+        existing = [] if cib is None else checks.configured(cib, server)
+        targets = [entry.check.target for entry in existing if entry.name == _CHECK]
+        return {"checked_target": "".join(targets)}, []
+
     def derive(self, values: Values) -> Values:
         target = self._choose_target(values)
         if not target:
             return {"check": ""}
+
         check = checks.from_words([target, "interval=2s"])
+        if check.kind == "udp":
+            require_feature_level(values, UDP_CHECKS, "url" if values.get("url") else "port")
+        # Up to release 0.6, such a URL was stored as it is. The same values must change nothing.
+        if check.kind == "https" and values["host"] and target != values.get("checked_target"):
+            check = _through_address(check, values["host"])
         return {"check": f"{_CHECK}={quote(check.text)}"}
 
     def owned_settings(self, values: Values) -> Mapping[str, Sequence[str]]:
@@ -99,13 +122,41 @@ class ClientCheck(CheckPart):
     def _choose_target(self, values: Values) -> str:
         """Return the URL to check, or ""."""
         host = values["host"] or "127.0.0.1"
-        port = values.get("port", "")
+        port, protocol = self._parse_port(values.get("port", ""))
         url = values.get("url", "")
-        if port and not (re.fullmatch("[0-9]{1,5}", port) and 0 < int(port) < 65536):
-            raise invalid_value("port", "port must be a number from 1 to 65535", self._hint)
 
+        if url.startswith("/") and protocol == "udp":
+            raise invalid_value("url", "with a UDP port, url must be a whole URL", self._hint)
         if url.startswith("/"):
             return f"http://{host}:{port or 80}{url}"
-        if url and not url.startswith(("http://", "https://", "tcp://")):
+        if url and not url.startswith(("http://", "https://", "tcp://", "udp://")):
             raise invalid_value("url", "url must begin with /, http:// or https://", self._hint)
-        return url or (f"tcp://{host}:{port}" if port else "")
+        return url or (f"{protocol}://{host}:{port}" if port else "")
+
+    def _parse_port(self, text: str) -> tuple[str, str]:
+        """Return the number and the protocol in *text*, which may be empty."""
+        if not text:
+            return "", ""
+        match = re.fullmatch("([0-9]{1,5})(?:/(tcp|udp))?", text.lower())
+        if match is None or not 0 < int(match[1]) < 65536:
+            message = "port must be a number from 1 to 65535, with /udp for a UDP port"
+            raise invalid_value("port", message, self._hint)
+        return match[1], match[2] or "tcp"
+
+
+def _through_address(check: checks.Check, address: str) -> checks.Check:
+    """Return *check* so that it connects to *address*, and sends its host name for TLS and HTTP.
+
+    The name may resolve to a proxy or to nothing, and a DNS outage must not restart the service.
+    """
+    url = urlsplit(check.target)
+    with suppress(ValueError):
+        ip_address(url.hostname or "")
+        return check
+    if url.hostname == "localhost":
+        return check
+
+    login, at, host = url.netloc.rpartition("@")
+    port = f":{url.port}" if url.port else ""
+    target = url._replace(netloc=f"{login}{at}{address}{port}").geturl()
+    return checks.from_words([target, f"host={host}", *map("=".join, check.options)])

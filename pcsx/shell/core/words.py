@@ -132,6 +132,7 @@ _CHECK_EXAMPLES: Final = {
     "http": "http://HOST:PORT/PATH",
     "https": "https://HOST:PORT/PATH",
     "tcp": "tcp://HOST:PORT",
+    "udp": "udp://HOST:PORT",
 }
 """Kinds of health checks that users try as options, each with the argument to use instead."""
 _SHORT: Final = {option.short: option for option in TABLE.values() if option.short}

@@ -25,7 +25,7 @@ _UNIT_PROPERTIES: Final = (
     "LoadState,UnitFileState,ExecStart,ExecStartPre,Environment,EnvironmentFiles,User,DynamicUser,"
     "WorkingDirectory,RootDirectory,RootImage,FragmentPath,DropInPaths,Requires,BindsTo,"
     "RuntimeDirectory,StateDirectory,LogsDirectory,CacheDirectory,"
-    "ExecStop,ExecStopPost,KillMode,TimeoutStopUSec"
+    "ExecStop,ExecStopPost,KillMode,TimeoutStopUSec,Type,RemainAfterExit"
 )
 _DATA_PROPERTIES: Final = (
     "ControlGroup,InactiveExitTimestampMonotonic,StateDirectory,ReadWritePaths"

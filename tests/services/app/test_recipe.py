@@ -181,3 +181,44 @@ def test_data_directory_is_refused(shell: Shell):
     refused = shell(f"{FULL} data=/var/lib/shop --json")
     assert refused.status and "cannot mirror a directory" in str(refused.json)
     assert shell.cib == before
+
+
+@pytest.mark.parametrize(
+    "arguments",
+    ['"$PORT"', "$HOME/data", "~/data", "--dir=~/x", "--port=${P}", "`id`", "$(id)", "/a/*.conf"],
+)
+def test_word_that_a_shell_would_expand_gets_a_warning(shell: Shell, arguments: str):
+    assert "no shell" in shell("recipe app a", f"command=/a {arguments}").err
+
+
+@pytest.mark.parametrize(
+    "command", ["/a '$PORT' '~/x' --match=^a$ a~b", 'bash -ec "exec /a $B"', "/a --listen=*:80"]
+)
+def test_word_that_is_meant_literally_gets_no_warning(shell: Shell, command: str):
+    result = shell("recipe app a", f"command={command}")
+    assert result.status == 0 and "no shell" not in result.err
+
+
+def test_command_without_a_user_names_root_so_that_it_has_a_home():
+    assert "User=root\n" in Application.parse({"command": "/a"}).unit_file
+
+
+def test_udp_port_is_checked_at_the_virtual_ip(shell: Shell):
+    shell.must("recipe app vpn unit=wg-quick@wg0 ip=192.0.2.9 port=51820/udp")
+    assert targets(shell) == ["udp://192.0.2.9:51820"]
+    assert shell("recipe app dns command=/a port=53/udp url=/health").status
+
+
+def test_https_url_with_a_name_is_checked_at_the_virtual_ip(shell: Shell):
+    recipe = "recipe app shop command=/a ip=192.0.2.9 url=https://shop.example:8443/up?a=1"
+    shell.must(recipe, recipe)
+    (entry,) = configured(shell.cib)
+    assert entry.check.target == "https://192.0.2.9:8443/up?a=1"
+    assert entry.check.option("host") == "shop.example:8443"
+
+
+def test_https_url_that_an_earlier_release_has_stored_is_kept(shell: Shell):
+    shell.must("recipe app shop command=/a ip=192.0.2.9 port=1")
+    shell("resource meta shop-server", "pcsx-check-0=https://shop.example/ interval=2s")
+    again = shell("recipe app shop command=/a ip=192.0.2.9 url=https://shop.example/ --json")
+    assert again.json["changed"] is False

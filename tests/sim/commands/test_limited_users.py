@@ -67,6 +67,18 @@ def test_only_the_requests_of_a_safeguard_are_allowed(typed, monkeypatch, rights
         assert not is_allowed(site, request), request
 
 
+@pytest.mark.parametrize(("denied", "may_run_recipe"), [("", True), ("deny id power", False)])
+def test_recipe_needs_the_right_to_write_all_resources(typed, monkeypatch, denied, may_run_recipe):
+    site = Site(typed, monkeypatch, WEBSITE)
+    log_in(site.run, monkeypatch, f"write xpath /cib/configuration/resources {denied}")
+    with typed.connected(site.cluster, 1):
+        cib = LiveSource(5).cib()
+
+    question = RunAgent("ocf:pcsx:facts", "ask", "facts", (("question", "path"),), node="n2")
+    for request in (question, CheckReadiness("n2", cib.to_bytes().decode())):
+        assert is_allowed(site, request) == may_run_recipe, request
+
+
 def test_precheck_finds_the_fault_but_hides_its_reason(typed, monkeypatch):
     cluster = started()
     cluster.reserve()
