@@ -1,4 +1,4 @@
-"""The machines end with their test, so that the next test can use their names."""
+"""The machines end with their test, and their disks behave as real ones do at a power cut."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.machines.rig import Machines, until
+from tests.machines.volume_support import DiskMachines
 
 pytestmark = pytest.mark.live
 
@@ -32,3 +33,16 @@ def test_a_bmc_does_not_switch_a_machine_on_at_the_end_of_a_test():
     order.wait(30)
     assert processes_of(folder) == []
     assert not machines.place.exists()
+
+
+def test_power_cut_loses_the_writes_since_the_last_flush():
+    write = "printf {} | dd of=/dev/ubdb bs=4k seek={} oflag=direct conv={} status=none"
+    read = r"head -c 8k /dev/ubdb | tr -d '\0'"
+    with DiskMachines(1, "write-cache") as machines:
+        machines.run("n1", write.format("flushed", 0, "sync,fsync"))
+        machines.run("n1", write.format("cached", 1, "sync"))
+        assert machines.run("n1", read).out == "flushedcached"
+
+        machines.cut_power("n1")
+        machines.boot("n1")
+        assert machines.run("n1", read).out == "flushed"

@@ -1,0 +1,225 @@
+"""Clusters for the tests of volumes: machines with DRBD, an ext4 root and a BMC each.
+
+    with volume_cluster("mine", has_witness=True) as cluster:
+        cluster.run("pcsx status")
+
+A power cut loses whatever a machine has not flushed to its disk. Each machine also has an empty
+disk, /dev/ubdb. Its journal is the file `console` in `machines.folder(NODE)`.
+
+To work with such a cluster by hand, see `python -m tests.machines.volume_support --help`.
+"""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import copy
+import json
+import os
+import sys
+import tarfile
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+from typing import Final
+
+from tests.machines.cluster import Cluster
+from tests.machines.disk_images import SITE_PACKAGES, compile_code, disk_image
+from tests.machines.rig import Machines, until
+from tests.machines.scenario import PATIENCE_S
+from tests.rigs import RIGS
+
+PACKAGES: Final = (
+    "drbd-utils e2fsprogs sqlite3 dnsmasq mosquitto mosquitto-clients caddy mariadb-server git "
+    "tcpdump"
+)
+WITNESS: Final = "n3"
+
+
+class DiskMachines(Machines):
+    """Machines whose roots are disks of their own. See tests/rigs/machines/disk_machines.py."""
+
+    def __init__(
+        self,
+        count: int,
+        name: str,
+        *,
+        memory: str = "640M",
+        has_write_cache: bool = True,
+        lifetime_s: int = 3 * 3600,
+    ) -> None:
+        super().__init__(count, name, release=13, packages=PACKAGES, disk="1G", memory=memory)
+        self._program = RIGS / "machines/disk_machines.py"
+        self._settings = {"has_write_cache": has_write_cache, "lifetime_s": lifetime_s}
+
+    def _boot(self, words: tuple[str, ...]) -> None:
+        self.place.mkdir(parents=True)
+        (self.place / "settings.json").write_text(json.dumps(self._settings))
+        super()._boot((*words, "--image", str(disk_image(PACKAGES))))
+
+    def boot(self, node: str) -> None:
+        """Power the machine on unless it is on, and wait until it takes commands."""
+        self.power_on(node)
+        until(lambda: self.is_up(node), PATIENCE_S, f"{node} is up", 1)
+
+    def is_up(self, node: str) -> bool:
+        """Return whether the machine takes commands."""
+        return self.is_on(node) and self.run(node, "true", check=False, timeout_s=10).status == 0
+
+    def put(self, path: str, text: str, nodes: Iterable[str] = ()) -> None:
+        """Write an executable file on all machines, or on those named, and flush it."""
+        nodes = list(nodes) or self.nodes
+        for node in nodes:
+            (self.folder(node) / "file").write_text(text)
+        self.everywhere(f"install -D -m 755 /host/file {path} && sync", nodes)
+
+    def update_code(self) -> None:
+        """Give the machines that are on this checkout's code. No daemon is restarted."""
+        code = compile_code(PACKAGES)
+        files = {
+            str(path.relative_to(code)): path.stat().st_mtime_ns
+            for path in (code / "pcsx").rglob("*")
+            if path.is_file()
+        }
+
+        nodes = [node for node in self.nodes if self.is_on(node)]
+        for node in nodes:
+            self._pack_changes(node, code, files)
+        install = "xargs -r rm -rf </host/removed && tar -xf /host/code.tar && sync"
+        self.everywhere(f"cd {SITE_PACKAGES} && {install}", nodes)
+        for node in nodes:
+            (self.folder(node) / "code.json").write_text(json.dumps(files))
+
+    def _pack_changes(self, node: str, code: Path, files: dict[str, int]) -> None:
+        folder = self.folder(node)
+        installed = {"pcsx": 0}  # at first, all of the package's code is removed
+        if (folder / "code.json").exists():
+            installed = json.loads((folder / "code.json").read_text())
+
+        (folder / "removed").write_text("\n".join(installed.keys() - files.keys()))
+        with tarfile.open(folder / "code.tar", "w", format=tarfile.GNU_FORMAT) as archive:
+            for name, modified in files.items():
+                if installed.get(name) != modified:
+                    archive.add(code / name, name)
+
+
+class VolumeCluster(Cluster):
+    """Three nodes, or n1 and n2 with a witness on n3. `machines.nodes` leaves the witness out."""
+
+    machines: DiskMachines
+
+    def __init__(self, machines: DiskMachines, *, has_witness: bool = False) -> None:
+        nodes = copy.copy(machines)
+        if has_witness:
+            nodes.nodes = ["n1", "n2"]
+        super().__init__(nodes)
+        self.all_machines = machines
+        self.has_witness = has_witness
+
+    def create(self, profile: str = "vm") -> None:
+        """Create the cluster from this checkout's code, with the BMCs as fence devices."""
+        machines = self.machines
+        self.all_machines.update_code()
+        for node in machines.nodes:
+            (machines.folder(node) / "key").write_bytes(_bootstrap_key(machines))
+        machines.everywhere(
+            "install -D -m 600 /host/key /etc/pcsx/bootstrap.key && systemctl enable --now pcsx"
+        )
+
+        addresses = " ".join(f"{node}={machines.address(node)}" for node in machines.nodes)
+        self.run(f"pcsx cluster setup prod {addresses} --profile {profile}")
+        if self.has_witness:
+            self._add_witness()
+
+        for node in machines.nodes:
+            self.run(
+                f"pcsx stonith create power-{node} fence_pcsx_ipmi ip={machines.bmc(node)} "
+                f"username=admin password=secret pcmk_host_list={node}"
+            )
+        self.all_machines.everywhere("sync")
+
+    def _add_witness(self) -> None:
+        self.run("systemctl enable --now pcsx-witness", WITNESS)
+        token = self.run("pcsx witness token 2>/dev/null", WITNESS)
+        self.run(f"pcsx quorum witness add {max(token.split(), key=len)}")
+
+
+def _bootstrap_key(machines: Machines) -> bytes:
+    file = machines.place / "bootstrap.key"
+    if not file.exists():
+        file.write_bytes(os.urandom(32))
+    return file.read_bytes()
+
+
+@contextlib.contextmanager
+def volume_cluster(
+    name: str, *, has_witness: bool = False, profile: str = "vm", has_write_cache: bool = True
+) -> Iterator[VolumeCluster]:
+    """Yield a cluster that has fencing and no service."""
+    machines = DiskMachines(3, name, has_write_cache=has_write_cache)
+    with machines:
+        cluster = VolumeCluster(machines, has_witness=has_witness)
+        if not machines.kept:
+            cluster.create(profile)
+        yield cluster
+
+
+def _parse_arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(description="Work with a cluster for volumes by hand.")
+    parser.add_argument("name")
+    verbs = parser.add_subparsers(dest="verb", required=True)
+
+    up = verbs.add_parser("up", help="start the machines, create the cluster and leave it running")
+    up.add_argument("--witness", action="store_true", help="n1 and n2, with a witness on n3")
+    up.add_argument("--profile", default="vm")
+
+    run = verbs.add_parser("run", help="run a shell line on a machine, or on all")
+    run.add_argument("node")
+    run.add_argument("line")
+
+    verbs.add_parser("update", help="install this checkout's code, without restarting daemons")
+    for verb, summary in {
+        "off": "cut a machine's power",
+        "on": "power a machine on",
+        "cut": "pull a machine's network cable",
+        "reconnect": "put it back",
+    }.items():
+        verbs.add_parser(verb, help=summary).add_argument("nodes", nargs="+")
+    verbs.add_parser("down", help="remove the machines and their disks")
+    return parser.parse_args()
+
+
+def main() -> None:
+    arguments = _parse_arguments()
+    machines = DiskMachines(3, arguments.name)
+    match arguments.verb:
+        case "up":
+            os.environ["PCSX_TEST_KEEP"] = "1"
+            with volume_cluster(
+                arguments.name, has_witness=arguments.witness, profile=arguments.profile
+            ) as cluster:
+                print(cluster.run("pcsx status"))
+        case "run" if arguments.node == "all":
+            for node in filter(machines.is_on, machines.nodes):
+                print(f"--- {node}\n{machines.run(node, arguments.line, check=False).out}", end="")
+        case "run":
+            ran = machines.run(arguments.node, arguments.line, check=False)
+            print(ran.out, end="")
+            sys.exit(ran.status)
+        case "update":
+            machines.update_code()
+        case "down":
+            os.environ.pop("PCSX_TEST_KEEP", None)
+            machines.__exit__(None, None, None)
+        case verb:
+            actions = {
+                "off": machines.cut_power,
+                "on": machines.power_on,
+                "cut": machines.cut_cable,
+                "reconnect": machines.reconnect_cable,
+            }
+            for node in arguments.nodes:
+                actions[verb](node)
+
+
+if __name__ == "__main__":
+    main()
