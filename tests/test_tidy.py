@@ -85,6 +85,7 @@ SERVICE_LAYERS = {
     "adapter": 2,
     "recipe": 5,
     "parts": 5,
+    "via": 5,
     "commands": 5,
 }
 """The layer of a file or folder in a service's folder, by the first word of its name.

@@ -23,6 +23,7 @@ from pcsx.readiness.machine.servers import ServerTest
 from pcsx.readiness.machine.service_checks import StartCommand
 from pcsx.readiness.reports import EXCUSED, FAILED, FATAL, FAULTS, INVALID, LATE, RISKS, UNCHECKED
 from pcsx.readiness.start_checks import TIMEOUT_MS, Activity, CheckRemark, StartCheck
+from pcsx.services.model import UNAVAILABLE, UNPROVABLE
 from pcsx.text.released_texts import RISK_FIX
 
 _UNIMPLEMENTED: Final = 3
@@ -113,6 +114,21 @@ def classify_validation(exit: Exit, excuses: ExcuseFinder) -> CheckRemark | None
     if result.kind == FAULTS and exit.code not in (INSTALLED, None):
         return CheckRemark(INVALID, result.text, FATAL if exit.code == CONFIGURED else FAILED)
     return result
+
+
+def classify_proof(exit: Exit, *, has_own_proof: bool) -> CheckRemark | None:
+    """Return the result of an address mover's `validate-all`, or None if it has passed.
+
+    *has_own_proof* says whether the administrator has added a check for the resource.
+    """
+    if exit.code == 0 or (exit.code == UNPROVABLE and has_own_proof):
+        return None
+    if exit.code == UNPROVABLE:
+        return CheckRemark(UNCHECKED, _failure_reason(exit))
+    # An API that is down is no fault of this node, and must not keep the service away from it.
+    if exit.code == UNAVAILABLE:
+        return CheckRemark(UNCHECKED, _failure_reason(exit), LATE)
+    return classify_failure(exit, "validate-all", None)
 
 
 def classify_config_test(

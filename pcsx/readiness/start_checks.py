@@ -187,6 +187,8 @@ class Examination(NamedTuple):
     optional_ports: tuple[int, ...] = ()
     config_sources: tuple[str, ...] = ()
     """The files and directories whose content is compared with the active node's."""
+    is_perishable: bool = False
+    """Whether it can become false although no file changes, as when a token expires."""
 
 
 class LocalDataFiles(NamedTuple):

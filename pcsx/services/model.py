@@ -1,10 +1,14 @@
 """The description of a service: the data from which the rest of pcsx learns how to treat it."""
 
 from enum import Enum, auto
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 AgentKey = tuple[str, str, str]
 """An agent's standard, provider and type."""
+
+UNAVAILABLE: Final = 75
+UNPROVABLE: Final = 76
+"""Results of an address mover's `validate-all`: its API is down, or it has no way to check."""
 
 
 class Provides(Enum):
@@ -58,6 +62,8 @@ class ServiceAgent(NamedTuple):
     """The parameter with which a resource sets another port."""
     address_parameter: str = ""
     """The parameter with the virtual IP that it moves."""
+    moves_address: bool = False
+    """Whether it is a bundled agent that moves an address through an API, and proves its access."""
     is_web_server: bool = False
     """Whether its configuration files name its ports, which are usually 80 and 443."""
     is_lock_manager: bool = False

@@ -14,7 +14,7 @@ from lxml import etree
 
 from pcsx.cib.changes.agent_records import RecordOwners
 from pcsx.cib.elements import RESOURCES
-from pcsx.services.catalog import COMMAND_AGENTS, RECORD_PREFIXES
+from pcsx.services.catalog import ADDRESS_MOVERS, COMMAND_AGENTS, RECORD_PREFIXES
 
 OWN_PREFIX: Final = "pcsx-"
 """Prefix of the names and set ids in which pcsx keeps its own state."""
@@ -35,6 +35,7 @@ HARMLESS_META: Final = frozenset(
 """
 PROTECTED_DATABASE_PARAMETERS: Final = frozenset(("settings", "hba"))
 """Parameters for PostgreSQL's settings and pg_hba rules, which can run commands as its user."""
+_AGENTS_THAT_RUN_CODE: Final = COMMAND_AGENTS | ADDRESS_MOVERS
 
 
 class Controls(RecordOwners):
@@ -77,4 +78,4 @@ class Controls(RecordOwners):
             return None
         agents = map(self.definition_of, owner.iter("primitive", "template"))
         names = ((agent.get("class"), agent.get("provider"), agent.get("type")) for agent in agents)
-        return None if COMMAND_AGENTS.isdisjoint(names) else owner
+        return None if _AGENTS_THAT_RUN_CODE.isdisjoint(names) else owner

@@ -44,6 +44,7 @@ from pcsx.readiness.check_results import (
     check_ports,
     classify_config_test,
     classify_failure,
+    classify_proof,
     classify_unmet,
     classify_validation,
     compared_files,
@@ -72,7 +73,7 @@ from pcsx.readiness.start_checks import (
     StartCheck,
 )
 from pcsx.services.app.config import Application, unit_name
-from pcsx.services.catalog import ADDRESS_AGENTS, COMMAND_AGENTS
+from pcsx.services.catalog import ADDRESS_AGENTS, ADDRESS_MOVERS, COMMAND_AGENTS
 from pcsx.text.plain_text import one_line
 from pcsx.text.redact import without_values
 from pcsx.tools.local.local_facts import facts_of_host
@@ -181,6 +182,7 @@ class _Checker:
             used_files=tuple(used)[:_USED_FILES_MAX],
             used_disks=tuple(self._used_disks),
             optional_ports=self._optional_ports,
+            is_perishable=self._check.agent in ADDRESS_MOVERS,
             config_sources=tuple(sources) if self._compares_config else (),
         )
 
@@ -331,6 +333,10 @@ class _Checker:
     def _validate(self, invocation: Invocation) -> Iterator[CheckRemark]:
         if self._description is None:
             yield CheckRemark(UNCHECKED, "its agent returned no metadata", EXCUSED)
+        elif self._check.agent in ADDRESS_MOVERS:
+            has_own_proof = os.path.lexists(self._custom_check)
+            if remark := classify_proof(run_here(invocation), has_own_proof=has_own_proof):
+                yield remark
         elif self._description.has_action("validate-all"):
             failure = classify_validation(run_here(invocation), self._excuses)
             self._is_validated = failure is None

@@ -82,6 +82,8 @@ class ReadinessChecks(MemberPart):
         self._roles_settled_ms = 0
         self._full_round_ms = 0
         """When the next full round is due; 0 until the first round has begun."""
+        self._perished_ms = 0
+        """When the cached results that are perishable must be discarded."""
         self._has_config_changed = False
         """Whether a configuration change is waiting for its round, which must not be postponed."""
 
@@ -247,6 +249,13 @@ class ReadinessChecks(MemberPart):
         if now.ms >= self._full_round_ms:
             self._full_round_ms = now.ms + FULL_CHECK_INTERVAL_MS
             self._check_cache = replace(self._check_cache, recent_results={})
+
+        # Only at this interval, because frequent rounds would use up an API's rate limit.
+        if now.ms >= self._perished_ms:
+            self._perished_ms = now.ms + QUICK_CHECK_INTERVAL_MS
+            results = self._check_cache.recent_results.items()
+            lasting = {key: result for key, result in results if not result.is_perishable}
+            self._check_cache = replace(self._check_cache, recent_results=lasting)
 
         # Results from below feature level 7 have unkeyed checksums, and no list of sources.
         config_key = self._config_key()
