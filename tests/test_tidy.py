@@ -83,6 +83,7 @@ SERVICE_LAYERS = {
     "config": 1,
     "agent": 2,
     "adapter": 2,
+    "probe": 2,
     "recipe": 5,
     "parts": 5,
     "via": 5,
@@ -208,7 +209,11 @@ def is_pure(module: str) -> bool:
     of_clients = ("pcsx.client", "pcsx.system.acting_user")
     if module.startswith(("pcsx.agents.bundled", "pcsx.agents.find", *of_clients)):
         return False
-    if module.startswith("pcsx.services.ocf") or service_file_of(module) in ("agent", "adapter"):
+    if module.startswith("pcsx.services.ocf") or service_file_of(module) in (
+        "agent",
+        "adapter",
+        "probe",
+    ):
         return False
     return 1 <= layer_of(module) <= 4
 

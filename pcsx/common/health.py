@@ -42,8 +42,10 @@ class Condition(StrEnum):
     SUSPENDED = "suspended"
     """The storage holds back all writes for now, so whatever uses it is waiting, not failing.
 
-    No released node acts on this condition, so it has no phrase.
+    No released node acts on this condition or the next, so they have no phrase.
     """
+    NEEDS_REMOUNT = "needs-remount"
+    """The file system has shut down or become read-only."""
 
     @property
     def phrase(self) -> str:

@@ -108,6 +108,13 @@ SUCCESSORS: Final = {parse_key(agent.replaces): agent.key for agent in AGENTS if
 """The agent that can take over the running service of each agent."""
 ADAPTERS: Final = {agent.key: folder for agent, folder in _FOLDER_OF.items() if agent.has_adapter}
 """The folder whose `adapter.py` observes the service of each stock agent."""
+STOCK_MIRRORS: Final = _select(
+    lambda agent: agent.has_adapter and agent.provides is Provides.STORAGE
+)
+WRITE_PROBES: Final = {
+    agent.key: folder for agent, folder in _FOLDER_OF.items() if agent.has_write_probe
+}
+"""The folder whose `adapter.py` tests the file system of each stock agent."""
 BUNDLED_ADDRESS_AGENTS: Final = frozenset(
     agent.name for agent in AGENTS if agent.provides is Provides.ADDRESS and agent.program
 )

@@ -76,6 +76,9 @@ class ServiceAgent(NamedTuple):
     """
     has_adapter: bool = False
     """Whether `adapter.py` reports the state of its replicas, because the agent does not."""
+    has_write_probe: bool = False
+    """Whether `adapter.py` tests its file system on a mirror, because the agent's monitor does not.
+    """
     replaces: str = ""
     """The agent whose running service it can take over without a restart."""
     is_guest: bool = False

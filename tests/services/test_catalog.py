@@ -62,7 +62,7 @@ def test_descriptions_agree_with_the_files_of_their_folders():
     for name, service in SERVICES.items():
         folder = DIRECTORY / name
         programs = [agent.program for agent in service.agents if agent.program]
-        has_adapter = any(agent.has_adapter for agent in service.agents)
+        has_adapter = any(agent.has_adapter or agent.has_write_probe for agent in service.agents)
 
         assert all((folder / program).is_file() for program in programs), name
         assert (folder / "agent").is_dir() == ("agent/__main__.py" in programs), name

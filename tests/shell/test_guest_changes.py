@@ -52,8 +52,8 @@ def test_harmful_definition_needs_force(old: str, new: str, codes: list[str]):
     ] == codes
 
 
-@pytest.mark.parametrize("attributes", ["", f"{HOLD_PREFIX}vm1=true"])
-def test_agent_suspends_the_health_checks_of_its_guest(attributes: str):
+@pytest.mark.parametrize("attributes", ["", f"{HOLD_PREFIX}vm1=true", "#waits-for-storage=vm1"])
+def test_agent_or_storage_suspends_the_health_checks_of_a_guest(attributes: str):
     cib = checks.add(cluster(definition(), attributes), "vm1", from_words(["tcp://192.0.2.9:22"]))
     work = working_set(cib, small.NOON)
     call = steady_since(work, configured(cib)[0], work.nodes[0])

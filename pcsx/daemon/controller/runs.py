@@ -9,8 +9,10 @@ nothing: otherwise two clones could interrupt each other's notifications forever
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from typing import Final
 
 from pcsx.agents import plain
+from pcsx.cib.state.status import WAITS_FOR_STORAGE
 from pcsx.daemon.controller.admissions import Admissions
 from pcsx.daemon.controller.fencing_cases import FencingActions, FencingStep
 from pcsx.daemon.controller.interlock import Clearance, Interlock
@@ -50,6 +52,9 @@ from pcsx.pe.transitions.run import (
 )
 from pcsx.ring.port import Note, Priority
 from pcsx.values import Now, Tick
+
+_USES_STORAGE: Final = ("start", "stop", "promote", "demote", "reload", "cancel")
+"""The tasks that wait for suspended storage. Its monitor must go on, to report the end."""
 
 
 class _Run(TransitionRun):
@@ -331,6 +336,10 @@ class Runs:
         if state.is_held(member.id) or action.task == "maintenance_nodes":
             return [progress, confirmed]
 
+        # The end of the wait changes an attribute, and so leads to a new plan.
+        if self._waits_for_storage(action, target):
+            return [progress, RunStep(run, Postpone(action.id))]
+
         match action.task:
             case "do_shutdown":
                 return [progress, *self.leaving.begin(run, action.id, member.id, now)]
@@ -347,6 +356,16 @@ class Runs:
         orders.setdefault(member.id, []).append(order_of(action, state.order_term, run.number))
         run.ordered[action.id] = (target, state.node_table.nodes[target].boot.counter)
         return [progress, *run.notifications.announce_after(action.id, run.number, state)]
+
+    def _waits_for_storage(self, action: GraphAction, target: int) -> bool:
+        """Return whether *action* would hang, because the storage of its resource is suspended."""
+        state = self._cluster_state
+        node = state.node_table.nodes.get(target)
+        # Without quorum, the other nodes may be about to take over, so no stop may wait.
+        if node is None or not state.quorum.quorate or action.task not in _USES_STORAGE:
+            return False
+        waiting = node.attributes.get(WAITS_FOR_STORAGE, "").split()
+        return (action.resource or "").partition(":")[0] in waiting
 
     def _check_ownership(self, run: _Run, action: GraphAction, now: Now) -> Postpone | Skip | None:
         """Return what becomes of *action* if the interlock does not allow it now."""

@@ -79,6 +79,7 @@ from pcsx.daemon.executor.port import (
     StopAll,
 )
 from pcsx.daemon.executor.rejected_starts import RejectedStarts
+from pcsx.daemon.executor.storage_waits import StorageWaits
 from pcsx.daemon.executor.throttle import BATCHES_MAX, SLOW_AFTER_MS
 from pcsx.daemon.executor.unprobed import probe as own_probe
 from pcsx.daemon.state.make_record import record_of
@@ -273,6 +274,7 @@ class Executor:
         """The resources that may be running without a history, after a restart or a cleanup."""
         self._roles = KnownRoles()
         self._rejected = RejectedStarts()
+        self.storage_waits = StorageWaits()
         self._failed_stops: set[str] = set()
         """The resources whose last stop has failed, and is not to be completed by a probe."""
         self._devices: dict[str, ActionOrder] = {}
@@ -819,6 +821,9 @@ class Executor:
             orders = resource.cancels
             resource.cancels = []
             return [self._remember_answer(order, Cancelled(order)) for order in orders]
+        if (repeated := self._repeat_blocked_stop(operation, exit, now)) is not None:
+            text = f"{operation.order.key} failed while its storage was suspended; retrying"
+            return [Note("executor", text), self._spawn(operation, repeated)]
         if (next_call := self._next_call(operation, exit, now)) is not None:
             return [self._spawn(operation, next_call)]
 
@@ -889,6 +894,25 @@ class Executor:
             why = "the resource agent was uninstalled after the resource was started on this node"
             return Outcome(GENERIC, OperationStatus.ERROR, why)
         return outcome if order.task == "monitor" else Outcome(OK, OperationStatus.DONE)
+
+    def _repeat_blocked_stop(
+        self, operation: _Operation, exit: Exit, now: Now
+    ) -> Invocation | None:
+        """Return the call again if it is a stop or demotion that suspended storage has blocked."""
+        order = operation.current_order
+        # Other nodes count on the time limits of the stops that this node makes without a DC.
+        if self._stopping is not None or order.transition < 0:
+            return None
+
+        outcome = outcome_of(order.agent[0], order.task, exit)
+        if not self.storage_waits.excuses_stop(order, outcome, operation.began_ms, now.ms):
+            return None
+
+        prepared = self._build_invocation(operation)
+        if not isinstance(prepared, Invocation):
+            return None
+        operation.began_ms = now.ms
+        return prepared
 
     def _next_call(self, operation: _Operation, exit: Exit, now: Now) -> Invocation | None:
         """Return one more call for the same order, or None if there is none or no time for it.
@@ -976,6 +1000,11 @@ class Executor:
                 order.resource, _Operation(recurring.order, recurring.call, now.ms, recurring)
             )
             return []
+
+        if self.storage_waits.excuses_monitor(order, outcome, operation.began_ms):
+            recurring.due_ms = now.ms + order.interval_ms
+            self._set_timer(recurring.due_ms, order.resource, (order.task, order.interval_ms))
+            return [Note("executor", f"{order.key} failed while its storage was suspended")]
 
         is_fencing = self._waits_for_fencing(operation, recurring, outcome, now)
         # Ignore the first timeout of an agent that limits each of its own calls, as that for

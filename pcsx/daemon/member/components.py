@@ -84,6 +84,8 @@ from pcsx.daemon.readiness.readiness_checks import ReadinessChecks
 from pcsx.daemon.readiness.readiness_events import ReadinessEvents
 from pcsx.daemon.readiness.readiness_facts import readiness_facts
 from pcsx.daemon.readiness.service_observers import ServiceObservers
+from pcsx.daemon.readiness.suspended_storage import SuspendedStorage
+from pcsx.daemon.readiness.write_probes import WriteProbes
 from pcsx.daemon.remote.cluster_side.bundle_nodes import BundleNodes
 from pcsx.daemon.remote.cluster_side.member_remotes import MemberRemotes
 from pcsx.daemon.routing.forwards import Forwards
@@ -303,6 +305,8 @@ class MemberComponents:
             )
         )
         self._observers = add(ServiceObservers(state, local, own_report, member_port, job_ids))
+        add(SuspendedStorage(state, local, own_report))
+        add(WriteProbes(state, local, own_report, member_port, job_ids))
         self.copy_search = add(CopySearch(state, controller, member_port, job_ids))
         self.shared_waits = add(SharedWaits(own_report, partial(own_waits, state, controller)))
         self.local_faults = LocalFaults(state, ring, own_report)

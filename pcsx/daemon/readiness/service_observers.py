@@ -225,7 +225,7 @@ class ServiceObservers(MemberPart):
         watch.is_running = False
         if watch.is_outdated:
             return []
-        health = _parse_report(exited.exit)
+        health = parse_report(exited.exit)
         serves = (health.replica or {}).get("serves")
         if serves is not None:
             watch.trusted_until_ms = now.ms + TRUST_MS if serves else 0
@@ -257,7 +257,7 @@ class ServiceObservers(MemberPart):
         return self._own_report.send({PREFIX + id: line, FIELDS_PREFIX + id: fields}, now)
 
 
-def _parse_report(exit: Exit) -> AgentHealth:
+def parse_report(exit: Exit) -> AgentHealth:
     """Return the health that an adapter has printed, or a warning with an unknown state."""
     line, _, fields = exit.stdout.decode(errors="replace").partition("\n")
     if exit.code == 0 and (parsed := fields_in({PREFIX: line, FIELDS_PREFIX: fields})):

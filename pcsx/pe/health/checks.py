@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import Final
 
 from pcsx.cib.resources.health_checks import CHECKER, CHECKER_CLONE, PREFIX, ConfiguredCheck
+from pcsx.cib.state.status import WAITS_FOR_STORAGE
 from pcsx.pe.model import Node, Primitive, Resource, Role, WorkingSet
 from pcsx.pe.read.failures import fail_count
 from pcsx.pe.transition import REPORTED
@@ -38,10 +39,14 @@ def steady_since(work: WorkingSet, configured: ConfiguredCheck, node: Node) -> i
     """Return the call id of the last operation that changed the checked service on *node*.
 
     Return None if the service must not be checked there now, because it is stopped, has a pending
-    operation, has already failed, is unmanaged, or its agent has suspended the checks.
+    operation, has already failed, is unmanaged, waits for its storage, or its agent has suspended
+    the checks.
     """
     if node.attrs.get(HOLD_PREFIX + configured.resource):
         return None
+    if configured.resource in node.attrs.get(WAITS_FOR_STORAGE, "").split():
+        return None
+
     instances = instances_on(work, configured, node)
     if work.history is None or not instances or node.in_maintenance:
         return None

@@ -10,7 +10,7 @@ import re
 import subprocess
 from typing import Final, NamedTuple
 
-from pcsx.common.health import AgentHealth, ReplicaState, warning
+from pcsx.common.health import AgentHealth, Condition, ReplicaState, warning
 from pcsx.services.ocf.instance import ObservedInstance
 
 _Fields = dict[str, str]
@@ -42,6 +42,11 @@ class _Mirror(NamedTuple):
     @property
     def is_primary(self) -> bool:
         return self.resource["role"] == "Primary"
+
+    @property
+    def is_suspended(self) -> bool:
+        """Whether DRBD holds back the writes of this primary."""
+        return self.is_primary and self.resource.get("suspended", "no") != "no"
 
     @property
     def stale_disk(self) -> str:
@@ -104,6 +109,8 @@ def observe(instance: ObservedInstance) -> AgentHealth:
     health = problems if problems.text else AgentHealth(summary)
     if obstacle:
         health = health.plus(AgentHealth(severity="critical"))
+    if mirror.is_suspended:
+        health = health.having(Condition.SUSPENDED)
 
     state: ReplicaState = {
         "serves": not obstacle,
@@ -142,7 +149,7 @@ def _find_obstacle(mirror: _Mirror, is_promoted: bool) -> str:
         return ""
     if any(device.get("quorum") == "no" for device in mirror.devices):
         return "DRBD has lost its quorum, and accepts no writes"
-    if mirror.resource.get("suspended", "no") != "no":
+    if mirror.is_suspended:
         return "DRBD has suspended all I/O, as it does until its fence-peer handler has succeeded"
     return "" if mirror.has_data else "DRBD has no disk with the current data"
 

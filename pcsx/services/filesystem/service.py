@@ -12,6 +12,7 @@ SERVICE: Final = ServiceDescription(
             port=None,
             provides=Provides.MOUNT,
             is_found_by_id=False,
+            has_write_probe=True,
         ),
     ),
 )

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from pcsx.common.health import AgentHealth
+from pcsx.common.health import AgentHealth, Condition
 from pcsx.services.drbd.adapter import observe
 from pcsx.services.ocf.instance import ObservedInstance
 from pcsx.status.replica_problems import replica_problems
@@ -195,3 +195,12 @@ def test_blocks_that_a_verification_has_found_to_differ_are_reported(ask, kiloby
     events = drbd8("Secondary", "UpToDate", "Connected", "Primary", "UpToDate")
     health = ask(events.replace("Off", f"Established out-of-sync:{kilobytes}"))
     assert bool(health.severity) == ("blocks differ" in health.text) == bool(kilobytes)
+
+
+@pytest.mark.parametrize(
+    ("role", "is_suspended"),
+    [("Primary/fencing", True), ("Primary", False), ("Secondary/user", False)],
+)
+def test_primary_that_holds_back_writes_reports_the_suspension(ask, role, is_suspended):
+    health = ask(drbd8(role, "UpToDate", "Connecting", "Unknown", "DUnknown"))
+    assert (Condition.SUSPENDED in health.conditions) == is_suspended
