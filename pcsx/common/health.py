@@ -89,6 +89,8 @@ class ReplicaState(TypedDict, total=False):
     """How many instances commit together with it, itself included. Only primaries report it."""
     is_vital: bool
     """Whether the others would lose the service's own quorum if this instance crashed now."""
+    is_only_copy: bool
+    """Whether this primary knows that no other instance is current, whatever those report."""
     is_excluded: bool
     """Whether it is meant never to be promoted, as a delayed replica is."""
     lost_slots: list[str]

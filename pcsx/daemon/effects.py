@@ -178,7 +178,7 @@ class TryPlan:
 
 
 @dataclass(frozen=True, slots=True)
-class WriteState:
+class EncodeSnapshot:
     """Encode a snapshot of the ledger, in slices and in a thread; `StateWritten` answers."""
 
     job: int
@@ -517,7 +517,7 @@ Effect = (
     | CheckStarts
     | Search
     | TryPlan
-    | WriteState
+    | EncodeSnapshot
     | ReadState
     | WriteDecision
     | WriteFenceEvidence

@@ -212,7 +212,7 @@ class PlanTried:
 
 @dataclass(frozen=True, slots=True)
 class StateWritten:
-    """The ledger as bytes, in answer to `WriteState`."""
+    """The ledger as bytes, in answer to `EncodeSnapshot`."""
 
     job: int
     state: bytes

@@ -51,9 +51,10 @@ def _find_problems(id: str, instances: Mapping[str, StatusPrimitive]) -> Iterato
     current = nodes_where("is_current", True)
     excluded = nodes_where("is_excluded", True)
     stale = [node for node in nodes_where("is_current", False) if node not in excluded]
-    if stale and len(current) == 1:
+    # A node that has just returned reports nothing until its instance has started.
+    if len(current) == 1 and (stale or current == nodes_where("is_only_copy", True)):
         text = f"{id} has only one up-to-date copy of its data, on {current[0]}."
-        yield problem(kinds.REPLICA_DEGRADED, text, stale)
+        yield problem(kinds.REPLICA_DEGRADED, text, stale or current)
     elif unlisted := [node for node in stale if not severities[node] and node not in idle]:
         yield problem(
             kinds.REPLICA_DEGRADED, f"{id} is not up to date on {listed(unlisted)}.", unlisted

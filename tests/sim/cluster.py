@@ -677,7 +677,7 @@ class Cluster(Provisioning):
                 machine.saved_attributes = text
             case out.WriteFenceEvidence(text):
                 machine.disk.fence_evidence = text
-            case out.WriteState(job, still):
+            case out.EncodeSnapshot(job, still):
                 for _ in still.slices():
                     pass
                 self._schedule_event(

@@ -513,7 +513,7 @@ class World:
                 return self._evaluate(effect)
             case out.Search():
                 return self._search(effect)
-            case out.WriteState():
+            case out.EncodeSnapshot():
                 return self._encode_snapshot(effect)
             case out.ReadState():
                 return self._decode_snapshot(effect)
@@ -780,7 +780,7 @@ class World:
     async def _search(self, order: out.Search) -> None:
         self.feed(await self._searches.run(order))
 
-    async def _encode_snapshot(self, order: out.WriteState) -> None:
+    async def _encode_snapshot(self, order: out.EncodeSnapshot) -> None:
         self.feed(events.StateWritten(order.job, await states.encode(order.still)))
 
     async def _decode_snapshot(self, order: out.ReadState) -> None:

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from pcsx.daemon.effects import Effect, ReadState, WriteState
+from pcsx.daemon.effects import Effect, EncodeSnapshot, ReadState
 from pcsx.daemon.events import StateRead
 from pcsx.daemon.owners import EventHandler
 from pcsx.daemon.state.cluster_state import ClusterState
@@ -38,7 +38,7 @@ class LedgerCodec:
     def encode(self, callback: EncodedCallback) -> list[Effect]:
         """Encode the current ledger, and pass the bytes to *callback*."""
         job = self._new_job(lambda event, now: callback(event.state, now))
-        return [WriteState(job, self._cluster_state.ledger.still())]
+        return [EncodeSnapshot(job, self._cluster_state.ledger.still())]
 
     def decode(self, state: bytes, callback: DecodedCallback) -> list[Effect]:
         """Decode *state*, then call *callback* with whether that succeeded."""

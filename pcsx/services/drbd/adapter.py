@@ -121,6 +121,8 @@ def observe(instance: ObservedInstance) -> AgentHealth:
     }
     if mirror.is_primary:  # two primaries without a link each look healthy, but have diverged
         state["members"] = 1 + len(mirror.connected)
+        if all(peer["peer-disk"] != "UpToDate" for peer in mirror.peer_devices):
+            state["is_only_copy"] = True
     return health.with_replica(state)
 
 

@@ -63,8 +63,11 @@ def postgresql_setting(node: MachineFacts, unit: str, name: str) -> str:
     return ["", *(value for file in files for value in node.settings(file, name))][-1]
 
 
-def build_health_check(unit: str, port: str) -> str:
-    """Return a health check for the database, or "" for an unknown *unit* without a *port*."""
+def build_health_check(unit: str, host: str, port: str) -> str:
+    """Return a health check for the database, or "" for an unknown *unit* without a *port*.
+
+    A server without a known client is checked at *host*.
+    """
     if server := _DEBIAN_POSTGRESQL.fullmatch(unit):
         # The server would log an error for each attempt by root.
         user = "setpriv --reuid=postgres --regid=postgres --clear-groups"
@@ -72,7 +75,7 @@ def build_health_check(unit: str, port: str) -> str:
         return f"{_CHECK_TIMING} -- {user} {program} --timeout=0 --port={port or 5432}"
     if unit in _PING_PROGRAMS and not port:
         return f"{_CHECK_TIMING} -- {_PING_PROGRAMS[unit]} ping"
-    return f"tcp://127.0.0.1:{port} {_CHECK_TIMING}" if port else ""
+    return f"tcp://{host}:{port} {_CHECK_TIMING}" if port else ""
 
 
 def unmet_by(node: MachineFacts, unit: str, directory: str) -> Iterator[Unmet]:

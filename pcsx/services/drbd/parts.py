@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import glob
+import shlex
 from collections.abc import Iterable, Iterator
 
 from pcsx.readiness.machine import needs
@@ -57,7 +59,24 @@ class MirroredMount(FileSystemMount):
     """The file system on the DRBD device, which cannot be read before its promotion."""
 
     def needs(self, values: Values, node: MachineFacts) -> Iterable[Unmet]:
-        return needs.not_mounted(node, values["directory"])
+        yield from needs.not_mounted(node, values["directory"])
+        yield from _check_empty(node, values["directory"])
+
+
+def _check_empty(node: MachineFacts, directory: str) -> Iterator[Unmet]:
+    """Require that the mount hides no files. The server would start without them."""
+    real = node.real_path(directory)
+    if node.mount_of(directory) == real:
+        return  # these are the files of another mount, which is reported
+
+    patterns = (f"{glob.escape(real)}/{names}" for names in ("*", ".*"))
+    if any(node.paths(pattern) for pattern in patterns):
+        yield Unmet(
+            f"{directory} has files, which the DRBD device would hide when it is mounted there; "
+            "copy any data to the device (the DRBD page of the manual shows how), and then move "
+            "the directory aside",
+            shlex.join(("mv", "--no-target-directory", real, f"{real}.old")),
+        )
 
 
 def _check_resource(values: Values, node: MachineFacts) -> Iterator[Unmet]:

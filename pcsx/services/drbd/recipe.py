@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Final
 
+from pcsx.cib.document import Cib
+from pcsx.cib.edit.tree import by_id
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
 from pcsx.services.drbd import database_unit
 from pcsx.services.drbd.parts import DrbdMirror, MirroredMount, find_mirror_nodes
 from pcsx.services.recipes.common_parts import GroupPart, UnitServer
-from pcsx.services.recipes.part import CheckPart
+from pcsx.services.recipes.part import CheckPart, Gathered
 from pcsx.services.recipes.recipe import Recipe
 from pcsx.services.recipes.template import Values, invalid_value, service_values
 from pcsx.services.virtual_ip.parts import STOCK_AGENT, PlainAddress
@@ -60,14 +62,43 @@ class _DatabaseCheck(CheckPart):
     def derive(self, values: Values) -> Values:
         if not re.fullmatch("[0-9]{0,5}", values["port"]):
             raise invalid_value("port", f"port={values['port']} is not a valid port number")
-        return {"check": database_unit.build_health_check(_unit(values), values["port"])}
+
+        has_address = values["host"] and not values.get("is_address_last")
+        host = values["host"] if has_address else "127.0.0.1"
+        return {"check": database_unit.build_health_check(_unit(values), host, values["port"])}
 
 
-_GROUP: Final = GroupPart(
+class _DatabaseGroup(GroupPart):
+    """A group that starts its virtual IP first, because the server may listen on it.
+
+    Up to 0.6.0, the address came last. Such a group keeps its order, since a change restarts it.
+    """
+
+    def gather(self, values: Values, cib: Cib | None, nodes: Sequence[MachineFacts]) -> Gathered:
+        group = None if cib is None else by_id(cib.tree, values["id"])
+        if group is None:
+            return {}, []
+
+        members = [member.get("id") for member in group.iterfind("primitive")]
+        server = f"{values['id']}-db"
+        later = members[members.index(server) :] if server in members else []
+        return {"is_address_last": "true" if f"{values['id']}-ip" in later else ""}, []
+
+    def lines(self, values: Values) -> Iterable[str]:
+        group, *constraints = super().lines(values)
+        if not values.get("is_address_last"):
+            return [group, *constraints]
+
+        keyword, id, *members = group.split()
+        members.sort(key=lambda member: member not in (f"{id}-fs", f"{id}-db"))
+        return [" ".join((keyword, id, *members)), *constraints]
+
+
+_GROUP: Final = _DatabaseGroup(
+    PlainAddress(STOCK_AGENT),
     DrbdMirror(),
     MirroredMount(),
     _DatabaseServer("$unit", _DatabaseCheck()),
-    PlainAddress(STOCK_AGENT),
 )
 
 

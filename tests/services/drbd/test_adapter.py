@@ -204,3 +204,11 @@ def test_blocks_that_a_verification_has_found_to_differ_are_reported(ask, kiloby
 def test_primary_that_holds_back_writes_reports_the_suspension(ask, role, is_suspended):
     health = ask(drbd8(role, "UpToDate", "Connecting", "Unknown", "DUnknown"))
     assert (Condition.SUSPENDED in health.conditions) == is_suspended
+
+
+@pytest.mark.parametrize(("peer_disk", "is_reported"), [("Outdated", True), ("UpToDate", False)])
+def test_single_copy_is_reported_before_the_other_instance_has_started(ask, peer_disk, is_reported):
+    health = ask(drbd8("Primary", "UpToDate", "Connected", "Secondary", peer_disk))
+    primary = {"id": "r0", "nodes": ["n1"], "role": "Promoted", "pending": ""}
+    problems = replica_problems([primary | {"replica": health.replica}])
+    assert any("only one up-to-date copy" in problem["text"] for problem in problems) == is_reported

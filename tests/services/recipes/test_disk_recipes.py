@@ -134,7 +134,28 @@ def test_data_is_on_the_mirror_by_the_last_setting_or_by_a_link(changes: dict):
 
 def test_an_unknown_database_gets_a_warning_and_a_check_of_its_port():
     text, (finding,) = surveyed(f"{DRBD}other port=99", machine("n1"))
-    assert finding.severity is Severity.WARNING and "tcp://127.0.0.1:99 " in text
+    assert finding.severity is Severity.WARNING and "tcp://192.0.2.83:99 " in text
+    assert "group x x-ip x-fs x-db\n" in text
+
+
+@pytest.mark.parametrize("name", ["shop.db", ".state"])
+def test_mirror_is_not_mounted_over_existing_files(name: str):
+    _, (finding,) = surveyed(POSTGRESQL, machine("n1"), machine("n2", {f"/srv/crm/{name}": ""}))
+    assert finding.severity is Severity.ERROR and "on n2, /srv/crm has files" in finding.text
+
+
+def test_existing_database_keeps_its_address_last_and_its_local_check():
+    members = "".join(f'<primitive id="x-{name}"/>' for name in ("fs", "db", "ip"))
+    resources = f'<resources><group id="x">{members}</group></resources>'
+    cib = Cib.from_bytes(f"<cib><configuration>{resources}</configuration></cib>".encode())
+    recipe = RECIPES["drbd-db"]
+    values = recipe.with_defaults(
+        dict(word.split("=") for word in f"{DRBD}other port=99 id=x".split()[1:])
+    )
+    values |= NodeSurvey(recipe, []).gather(values, cib)[0]
+
+    text = recipe.render(recipe.template_variables(values))
+    assert "group x x-fs x-db x-ip\n" in text and "tcp://127.0.0.1:99 " in text
 
 
 def test_the_owner_of_the_data_must_have_one_number():

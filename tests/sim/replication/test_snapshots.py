@@ -21,7 +21,7 @@ class Counting(Cluster):
         super().__init__(seed, count, profile="fast", resources=POWER)
 
     def _perform_one(self, machine: Machine, effect: out.Effect) -> None:
-        self.written += isinstance(effect, out.WriteState)
+        self.written += isinstance(effect, out.EncodeSnapshot)
         self.read += isinstance(effect, out.ReadState)
         super()._perform_one(machine, effect)
 
@@ -85,7 +85,7 @@ def test_an_answer_for_a_member_that_has_left_the_ring_is_dropped() -> None:
 
     (first,) = member.states.encode(then)
     (second,) = member.states.encode(then)
-    assert isinstance(first, out.WriteState) and isinstance(second, out.WriteState)
+    assert isinstance(first, out.EncodeSnapshot) and isinstance(second, out.EncodeSnapshot)
     node.step(StateWritten(first.job, b"1"), now)
     node.life_cycle.drop()
     node.step(StateWritten(second.job, b"2"), now)
