@@ -1,4 +1,4 @@
-"""Parse the parameter `via` of `ocf:pcsx:route`, for the agent and the recipes."""
+"""Parse the parameter `via` of `ocf:pcsx:move-address`, for the agent and the recipes."""
 
 from __future__ import annotations
 

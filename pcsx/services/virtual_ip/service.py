@@ -29,7 +29,7 @@ SERVICE: Final = ServiceDescription(
             is_preloaded=True,
         ),
         ServiceAgent(
-            "ocf:pcsx:route",
+            "ocf:pcsx:move-address",
             keeps_data=False,
             port=None,
             provides=Provides.NOTHING,

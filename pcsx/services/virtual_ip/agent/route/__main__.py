@@ -1,4 +1,4 @@
-"""The entry point of `ocf:pcsx:route`."""
+"""The entry point of `ocf:pcsx:move-address`."""
 
 import os
 import sys

@@ -30,11 +30,11 @@ from pcsx.services.virtual_ip.agent.route.mover import (
     RELEASE_LIMIT_S,
     Mover,
     MoverError,
-    Refused,
+    MoverRefused,
     Unprovable,
 )
 from pcsx.services.virtual_ip.agent.route.steering import RouteState, steer, time_limit
-from pcsx.services.virtual_ip.agent.route.worker import Worker
+from pcsx.services.virtual_ip.agent.route.worker import RouteWorker
 from pcsx.text.redact import secrets_in, without_values
 
 START_WAIT_S: Final = 10
@@ -56,7 +56,7 @@ class RouteResource:
         self._state_path = f"{prefix}.state"
         self._no_quorum_path = f"{prefix}.no-quorum"
         """Exists if the cluster has started the resource without quorum."""
-        self._worker = Worker(f"{prefix}.pid")
+        self._worker = RouteWorker(f"{prefix}.pid")
 
     def validate(self) -> int:
         """Check the parameters. In a readiness check, prove that this node could move it."""
@@ -67,7 +67,7 @@ class RouteResource:
         try:
             with time_limit(QUERY_LIMIT_S):
                 mover.prove()
-        except Refused as error:
+        except MoverRefused as error:
             raise ActionFailed(f"cannot move {mover.address} ({error})", NOT_INSTALLED) from None
         except Unprovable as error:
             raise ActionFailed(str(error), UNPROVABLE) from None

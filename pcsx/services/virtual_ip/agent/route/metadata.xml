@@ -1,5 +1,5 @@
 <?xml version="1.0"?>
-<resource-agent name="route" version="1.0">
+<resource-agent name="move-address" version="1.0">
 <version>1.1</version>
 <longdesc lang="en">
 Points an IP address or a DNS name at this node, with a command or another OCF agent. If it points

@@ -15,11 +15,11 @@ class MoverError(Exception):
     """A request has failed. The text is shown to the administrator."""
 
 
-class Unavailable(MoverError):
+class MoverUnavailable(MoverError):
     """There is no answer for now, as from an API that is down or throttled."""
 
 
-class Refused(MoverError):
+class MoverRefused(MoverError):
     """The answer is no, as for an expired token. It will stay so until someone fixes it."""
 
 
@@ -27,7 +27,7 @@ class Unprovable(MoverError):
     """Nothing is known to be wrong, but only a real move could prove the credentials."""
 
 
-class Location(NamedTuple):
+class AddressLocation(NamedTuple):
     """Whether an address points to this node. *holder* describes where else, if that is known."""
 
     is_here: bool
@@ -43,7 +43,7 @@ class Mover(ABC):
     """The least time between two calls of `locate` while all is well, to spare a rate limit."""
 
     @abstractmethod
-    def locate(self) -> Location:
+    def locate(self) -> AddressLocation:
         """Return where the address points."""
 
     @abstractmethod

@@ -1,4 +1,4 @@
-"""The movers of `ocf:pcsx:route`: a command of the user's, and any OCF agent."""
+"""The movers of `ocf:pcsx:move-address`: a command of the user's, and any OCF agent."""
 
 from __future__ import annotations
 
@@ -22,10 +22,10 @@ from pcsx.services.virtual_ip.agent.route.mover import (
     MOVE_LIMIT_S,
     QUERY_LIMIT_S,
     RELEASE_LIMIT_S,
-    Location,
+    AddressLocation,
     Mover,
-    Refused,
-    Unavailable,
+    MoverRefused,
+    MoverUnavailable,
     Unprovable,
 )
 from pcsx.services.virtual_ip.config import ViaAgent, parse_via
@@ -63,7 +63,7 @@ def _run(argv: Sequence[str], environment: Mapping[str, str]) -> _Result:
                 process_group=0,
             )
         except OSError as error:
-            raise Refused(f"cannot run {argv[0]}, {error.strerror}") from None
+            raise MoverRefused(f"cannot run {argv[0]}, {error.strerror}") from None
 
         try:
             status = process.wait()
@@ -99,11 +99,11 @@ class CommandMover(Mover):
         self._argv = argv
         self.address = get_parameter("ip") or "the address"
 
-    def locate(self) -> Location:
+    def locate(self) -> AddressLocation:
         result = self._call("status")
         if result.status not in (OK, _NO):
-            raise Unavailable(result.reason)
-        return Location(is_here=result.status == OK, holder=result.line)
+            raise MoverUnavailable(result.reason)
+        return AddressLocation(is_here=result.status == OK, holder=result.line)
 
     def move(self) -> None:
         self._require("move")
@@ -114,14 +114,14 @@ class CommandMover(Mover):
     def _require(self, action: str) -> None:
         result = self._call(action)
         if result.status == _NO:
-            raise Refused(result.reason)
+            raise MoverRefused(result.reason)
         if result.status != OK:
-            raise Unavailable(result.reason)
+            raise MoverUnavailable(result.reason)
 
     def _call(self, action: str) -> _Result:
         result = _run([*self._argv, action], _inherited_environment())
         if result.status in _CANNOT_EXECUTE:
-            raise Refused(result.reason)
+            raise MoverRefused(result.reason)
         return result
 
 
@@ -132,29 +132,29 @@ class AgentMover(Mover):
         self._agent = agent
         self.address = get_parameter("ip") or "the address"
 
-    def locate(self) -> Location:
+    def locate(self) -> AddressLocation:
         result = self._call("monitor", QUERY_LIMIT_S)
         # Some agents report "not running" when their API is down, and others report an error when
         # the address is elsewhere. A start is harmless in both cases, and its failure is reported.
         if result.status == OK:
-            return Location(is_here=True)
+            return AddressLocation(is_here=True)
         if result.status == NOT_RUNNING:
-            return Location(is_here=False)
-        return Location(is_here=False, holder=f"an unknown place ({result.reason})")
+            return AddressLocation(is_here=False)
+        return AddressLocation(is_here=False, holder=f"an unknown place ({result.reason})")
 
     def move(self) -> None:
         if (result := self._call("start", MOVE_LIMIT_S)).status != OK:
-            raise Unavailable(result.reason)
+            raise MoverUnavailable(result.reason)
 
     def prove(self) -> None:
         result = self._call("validate-all", QUERY_LIMIT_S)
         if result.status not in (OK, UNKNOWN_ACTION):
-            raise Refused(result.reason)
+            raise MoverRefused(result.reason)
         raise Unprovable(f"{self._agent.type} cannot prove its credentials without a move")
 
     def release(self) -> None:
         if (result := self._call("stop", RELEASE_LIMIT_S)).status != OK:
-            raise Unavailable(result.reason)
+            raise MoverUnavailable(result.reason)
 
     def _call(self, action: str, limit_s: int) -> _Result:
         agent = self._agent

@@ -12,11 +12,11 @@ from pcsx.common.health import AgentHealth, HealthSeverity
 from pcsx.services.virtual_ip.agent.route.mover import (
     MOVE_LIMIT_S,
     QUERY_LIMIT_S,
-    Location,
+    AddressLocation,
     Mover,
     MoverError,
-    Refused,
-    Unavailable,
+    MoverRefused,
+    MoverUnavailable,
 )
 
 CONTESTED_S: Final = 600
@@ -65,7 +65,7 @@ class _Expired(BaseException):
 
 @contextlib.contextmanager
 def time_limit(seconds: float) -> Iterator[None]:
-    """Interrupt the block with `Unavailable` after that many *seconds*."""
+    """Interrupt the block with `MoverUnavailable` after that many *seconds*."""
 
     def expire(_number: int, _frame: object) -> None:
         raise _Expired
@@ -75,7 +75,7 @@ def time_limit(seconds: float) -> Iterator[None]:
     try:
         yield
     except _Expired:
-        raise Unavailable(f"no answer within {seconds:g} s") from None
+        raise MoverUnavailable(f"no answer within {seconds:g} s") from None
     finally:
         signal.setitimer(signal.ITIMER_REAL, 0)
         signal.signal(signal.SIGALRM, previous)
@@ -100,9 +100,9 @@ def steer(
     except MoverError as error:
         if state.is_confirmed:
             # Clients are probably still served, but a rejected token would fail the next move.
-            severity: HealthSeverity = "critical" if isinstance(error, Refused) else "warning"
+            severity: HealthSeverity = "critical" if isinstance(error, MoverRefused) else "warning"
             return _failed(state, f"cannot check where {address} points ({error})", severity)
-        location = Location(is_here=False)  # the move may work although the query does not
+        location = AddressLocation(is_here=False)  # the move may work although the query does not
 
     if location.is_here:
         return _confirmed(state, address)
@@ -126,7 +126,7 @@ def steer(
     return _confirm_move(mover, state)
 
 
-def _locate(mover: Mover) -> Location:
+def _locate(mover: Mover) -> AddressLocation:
     with time_limit(QUERY_LIMIT_S):
         return mover.locate()
 
@@ -143,7 +143,7 @@ def _confirm_move(mover: Mover, state: RouteState) -> RouteState:
     return _failed(state, f"{_describe(mover.address, location)}, although its move was accepted")
 
 
-def _describe(address: str, location: Location) -> str:
+def _describe(address: str, location: AddressLocation) -> str:
     if location.holder:
         return f"{address} points to {location.holder}"
     return f"{address} does not point to this node"

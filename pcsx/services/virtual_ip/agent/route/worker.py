@@ -17,7 +17,7 @@ _POLL_S: Final = 0.01
 _EXIT_WAIT_S: Final = 1
 
 
-class Worker:
+class RouteWorker:
     """At most one process, which holds a lock on the file *path*. The file has its PID."""
 
     def __init__(self, path: str) -> None:

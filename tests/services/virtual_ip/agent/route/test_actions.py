@@ -1,4 +1,4 @@
-"""The agent `route`, with a command and an OCF agent whose API is a directory."""
+"""The agent `move-address`, with a command and an OCF agent whose API is a directory."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ import pytest
 from pcsx.agents.invoke import Host
 from pcsx.agents.programs import OCF_AGENTS
 from pcsx.services.model import UNAVAILABLE, UNPROVABLE
-from pcsx.services.virtual_ip.agent.route.worker import Worker
+from pcsx.services.virtual_ip.agent.route.worker import RouteWorker
 from tests.services.virtual_ip.agent.cluster_support import FakeCluster
 from tests.waiting import until
 
@@ -62,13 +62,13 @@ class Rig:
         environment |= dict.fromkeys(("HA_SBIN_DIR", "OCF_ROOT", "PCSX_RUN_DIR"), self.directory)
         environment |= {"OCF_RESOURCE_INSTANCE": "route", "PCSX_NODE": "n1"}
         environment |= {"OCF_CHECK_LEVEL": "10", "PATH": os.environ["PATH"]}
-        argv = [*Host().bundled(OCF_AGENTS["route"]), action]
+        argv = [*Host().bundled(OCF_AGENTS["move-address"]), action]
         result = subprocess.run(argv, env=environment, capture_output=True, text=True, check=False)
         self.errors = result.stderr
         return result.returncode
 
     def settle(self):
-        worker = Worker(f"{self.directory}/agents/route-route.pid")
+        worker = RouteWorker(f"{self.directory}/agents/route-route.pid")
         until(lambda: not worker.is_running(), 60, "the worker exits")
         return self.cluster.health("route")
 
