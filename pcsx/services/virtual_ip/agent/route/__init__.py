@@ -1,4 +1,4 @@
-"""Agents that point an address at their node through an API: `ocf:pcsx:move-address`, and the providers'.
+"""Agents that move an address through an API: `ocf:pcsx:move-address`, and those of providers.
 
 Each supplies a `Mover` (`mover.py`). `actions.py` and `steering.py` apply the same rules to all:
 
