@@ -22,6 +22,7 @@ _FOLDERS: Final = (
     "filesystem",
     "nfs",
     "drbd",
+    "volume",
     "postgresql",
     "pgsql",
     "gfs2",

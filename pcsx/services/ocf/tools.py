@@ -67,6 +67,14 @@ def publish_health(resource: str, health: AgentHealth) -> None:
     publish_attribute(f"pcsx-health-{resource}", line)
 
 
+def read_node_addresses() -> dict[str, str]:
+    """Return the address of each cluster node on the first link, by the node's name."""
+    keys = call_tool("corosync-cmapctl", "nodelist")
+    names = dict(re.findall(r"^nodelist\.node\.(\d+)\.name \(str\) = (.+)$", keys, re.M))
+    hosts = re.findall(r"^nodelist\.node\.(\d+)\.ring0_addr \(str\) = (.+)$", keys, re.M)
+    return {names[id]: host for id, host in hosts}
+
+
 def read_virtual_ip() -> str:
     """Return the virtual IP that follows this database's primary, if it is known."""
     resource = os.environ.get("OCF_RESOURCE_INSTANCE", "").partition(":")[0]

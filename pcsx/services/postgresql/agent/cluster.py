@@ -19,7 +19,13 @@ from typing import Final
 from pcsx.common.health import AgentHealth, Condition, ReplicaState, critical
 from pcsx.services.ocf.call import ActionFailed, as_caller, get_parameter
 from pcsx.services.ocf.files import remove, write
-from pcsx.services.ocf.tools import call_tool, publish_attribute, publish_health, publish_score
+from pcsx.services.ocf.tools import (
+    call_tool,
+    publish_attribute,
+    publish_health,
+    publish_score,
+    read_node_addresses,
+)
 
 from .divergence import Promotion, format_promotions, parse_promotions
 from .parameters import Parameters
@@ -140,10 +146,8 @@ class Cluster:
     @cached_property
     def addresses(self) -> dict[str, str]:
         """Return the address of each other node, by its name."""
-        keys = call_tool("corosync-cmapctl", "nodelist")
-        names = dict(re.findall(r"^nodelist\.node\.(\d+)\.name \(str\) = (.+)$", keys, re.M))
-        hosts = re.findall(r"^nodelist\.node\.(\d+)\.ring0_addr \(str\) = (.+)$", keys, re.M)
-        return {names[id]: host for id, host in hosts if names[id] != self._node}
+        addresses = read_node_addresses()
+        return {node: host for node, host in addresses.items() if node != self._node}
 
     def is_offline(self, node: str) -> bool:
         """Return whether *node* is known to be missing from this node's partition."""

@@ -18,8 +18,7 @@ from pcsx.services.ocf.files import sync
 from pcsx.services.volume.agent.directories import copy_tree, is_mounted
 from pcsx.services.volume.agent.processes import describe_process, find_writers
 from pcsx.services.volume.agent.seals import read_seal, set_aside, unseal
-
-ROOT: Final = "/run/pcsx-volumes/{}/root"
+from pcsx.services.volume.settings import mount_root
 
 
 def copy_out(root: str, directories: list[str]) -> None:
@@ -75,7 +74,7 @@ def _as_action(step: Callable[[str, list[str]], None]) -> Callable[[], None]:
 
 
 RELEASE_ACTIONS: Final = {
-    "release-copy": _as_action(lambda name, paths: copy_out(ROOT.format(name), paths)),
+    "release-copy": _as_action(lambda name, paths: copy_out(mount_root(name), paths)),
     "release-finish": _as_action(lambda _name, paths: put_in_place(paths)),
     "release-unseal": _as_action(lambda name, paths: unseal_all(paths, name)),
 }

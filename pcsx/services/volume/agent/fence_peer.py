@@ -1,0 +1,65 @@
+"""DRBD's fence-peer handler: record that the peer's copy is stale, so that writes can resume."""
+
+from __future__ import annotations
+
+import os
+import shlex
+import sys
+import time
+from typing import Final
+
+from pcsx.services.ocf.call import FAILED, ActionFailed
+from pcsx.services.volume import rules
+from pcsx.services.volume.record import VolumeRecord
+from pcsx.services.volume.rules import NodeView
+
+from .instance import Instance
+from .promotion import PEER_IS_STALE, PROMOTED
+
+ACTION: Final = "fence-peer"
+PEER_IS_OUTDATED: Final = 4
+"""With this exit status, DRBD goes on alone. With `FAILED`, its writes stay suspended."""
+_LIMIT_S: Final = 20
+"""After this time, the monitors take over."""
+_RETRY_S: Final = 0.1
+_VARIABLES: Final = ("OCF_RESKEY_", "OCF_RESOURCE_INSTANCE", "HA_SBIN_DIR", "PCSX_", "PATH")
+
+
+def install_handler(instance: Instance) -> None:
+    """Write the script that calls this agent. The kernel starts it without any environment."""
+    variables = [
+        f"{name}={value}"
+        for name, value in sorted(os.environ.items())
+        if name.startswith(_VARIABLES) and not name.startswith("OCF_RESKEY_CRM_meta_")
+    ]
+    agent = os.path.join(os.path.dirname(__file__), "__main__.py")
+    words = (*variables, f"PCSX_NODE={instance.node}", sys.executable, "-I", "-S", agent, ACTION)
+    script = (
+        f"[ ! -e {instance.state.directory}/{PEER_IS_STALE} ] || exit {PEER_IS_OUTDATED}\n"
+        f"exec /usr/bin/env {shlex.join(words)}\n"
+    )
+    instance.state.set(os.path.basename(instance.mirror.handler), script)
+
+    # A promotion that was killed may have left this behind.
+    instance.state.set(PEER_IS_STALE, "")
+
+
+def fence_peer(instance: Instance) -> int:
+    """Return the exit status for DRBD."""
+    # Only the cluster may promote a copy.
+    if not instance.state.get(PROMOTED):
+        return FAILED
+
+    deadline = time.monotonic() + _LIMIT_S
+    while True:
+        try:
+            return PEER_IS_OUTDATED if instance.revise(_go_on_alone) else FAILED
+        except ActionFailed:  # the lost node may have been the leader
+            if time.monotonic() > deadline:
+                raise
+            time.sleep(_RETRY_S)
+
+
+def _go_on_alone(view: NodeView) -> VolumeRecord | None:
+    # If the peer has returned, DRBD has resumed by itself.
+    return None if view.mirror.is_connected else rules.without_peer(view)

@@ -1,0 +1,127 @@
+"""The monitor of the primary: check the mounts, keep the record true, and heal the mirror."""
+
+from __future__ import annotations
+
+import time
+from typing import Final
+
+from pcsx.services.filesystem.probe import WriteProbe, probe_writes
+from pcsx.services.ocf.call import FAILED_PROMOTED, ActionFailed
+from pcsx.services.volume import rules
+from pcsx.services.volume.record import Copy, VolumeRecord
+from pcsx.services.volume.rules import Disk, NodeView
+
+from . import mounts
+from .health import PrimaryFacts, describe_primary
+from .instance import Instance
+from .promotion import create_token
+from .upkeep import attempt, publish_report
+
+_PROBE_S: Final = 3
+_GROWN_TO: Final = "grown-to"
+"""The capacity for which DRBD and the file system were last resized."""
+
+
+def tend(instance: Instance) -> list[str]:
+    """Bring the record and the mirror in line, and return what has failed."""
+    view = instance.look()
+    if view.mirror.is_suspended:
+        # The service's checks must know this before the commit, which may have to wait for quorum.
+        report(instance, [])
+        return attempt(lambda: _resume_writes(instance))
+
+    faults = attempt(lambda: instance.keep_connected(view))
+    faults += attempt(lambda: _keep_record(instance, view))
+    faults += attempt(lambda: instance.save_record(view))
+    faults += attempt(instance.backing.reserve_space)
+    faults += attempt(lambda: _grow(instance, view))
+
+    if view.request:
+        faults += attempt(instance.cluster.clear_request)
+    return faults
+
+
+def _resume_writes(instance: Instance) -> None:
+    """Do the work of a fence-peer handler that has given up, or was killed."""
+    view = instance.look()
+    instance.keep_connected(view)
+    if view.mirror.is_connected:
+        return
+
+    instance.revise(rules.restored, view)
+    if instance.revise(rules.without_peer):
+        instance.mirror.resume_writes()
+
+
+def _keep_record(instance: Instance, view: NodeView) -> None:
+    now_s = int(time.time())
+
+    def revision(view: NodeView) -> VolumeRecord | None:
+        if standby := rules.choose_standby(view, instance.cluster.addresses, now_s):
+            return rules.with_standby(view, Copy(standby, create_token()))
+        return rules.restored(view) or rules.observed(view, now_s)
+
+    if instance.revise(revision, view):
+        instance.keep_connected(instance.look())
+
+
+def _grow(instance: Instance, view: NodeView) -> None:
+    """Use the space that both copies have."""
+    capacity = instance.backing.capacity_bytes()
+    if connection := instance.connection(view):
+        standby = view.reports.get(connection.peer)
+        if standby is None or view.mirror.peer_disk is not Disk.UP_TO_DATE:
+            return
+        capacity = min(capacity, standby.capacity_bytes)
+
+    if view.mirror.disk is Disk.UP_TO_DATE and instance.state.get(_GROWN_TO) != str(capacity):
+        instance.mirror.grow()
+        mounts.grow_file_system(instance.device)
+        instance.state.set(_GROWN_TO, str(capacity))
+
+
+def report(instance: Instance, faults: list[str], *, probes: bool = True) -> None:
+    """Publish the state of the primary, and raise `ActionFailed` if it needs to be recovered."""
+    view = instance.look()
+    points = mounts.mount_points(instance.device)
+    unmounted = [path for path in (instance.root, *view.settings.directories) if path not in points]
+
+    # Anything that touches a suspended file system would hang.
+    is_accessible = not unmounted and not view.mirror.is_suspended
+    probe = _probe(instance) if is_accessible and probes else None
+
+    facts = PrimaryFacts(
+        probe=probe,
+        space=mounts.measure(instance.root) if is_accessible else None,
+        has_split_brain=instance.mirror.has_split_brain(),
+        now_s=int(time.time()),
+    )
+    failure = _find_failure(view, unmounted, probe)
+
+    publish_report(instance, view, is_ready=True)
+    health = describe_primary(view, facts, faults, failure)
+    instance.cluster.publish_state(rules.primary_score(view), health)
+    if failure:
+        raise ActionFailed(failure, FAILED_PROMOTED)
+
+
+def _probe(instance: Instance) -> WriteProbe:
+    lock_file = f"{instance.state.directory}/probe"
+    return probe_writes(instance.root, lock_file=lock_file, timeout_s=_PROBE_S)
+
+
+def _find_failure(view: NodeView, unmounted: list[str], probe: WriteProbe | None) -> str:
+    if not rules.has_claim(view):
+        return "DRBD is primary here, but the cluster has not recorded that"
+    if not view.mirror.has_data:
+        return "this node's disk has failed"
+
+    # It works until the next reboot, so only a current standby is a reason to fail over.
+    if not view.local.token and view.mirror.peer_disk is Disk.UP_TO_DATE:
+        return "this node's copy has been deleted"
+
+    if unmounted:
+        return f"the volume is not mounted at {unmounted[-1]}"
+    if probe is not None and probe.needs_recovery:
+        return probe.describe(view.settings.directories[0])
+    return ""

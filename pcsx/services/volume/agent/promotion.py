@@ -1,0 +1,136 @@
+"""Make this node the primary and mount the directories, or undo that."""
+
+from __future__ import annotations
+
+import os
+import signal
+import time
+from functools import partial
+from typing import Final
+
+from pcsx.services.ocf.call import ActionFailed
+from pcsx.services.volume import rules
+from pcsx.services.volume.record import VolumeRecord
+from pcsx.services.volume.rules import NodeView, Obstacle, Promotion
+
+from . import mounts
+from .directories import bind, move_in, seal
+from .health import explain_obstacle
+from .instance import Instance, RunState
+from .mirror import Mirror
+
+PROMOTED: Final = "promoted"
+"""Set from the beginning of a promotion until the end of the demotion."""
+PEER_IS_STALE: Final = "peer-is-stale"
+"""Set during a promotion, once the record says that this node has the only current copy."""
+_CONNECT_S: Final = 6
+_RELEASE_S: Final = 15
+_POLL_S: Final = 0.2
+
+
+def promote(instance: Instance) -> None:
+    """Make this node the primary, or raise `ActionFailed`."""
+    view = instance.await_peer(_CONNECT_S)
+    plan = rules.plan_promotion(view)
+    if isinstance(plan, Obstacle):
+        raise ActionFailed(explain_obstacle(plan, view))
+
+    instance.state.set(PROMOTED)
+    if plan is Promotion.CREATE:
+        _create(instance)
+    else:
+        if plan is Promotion.ACCEPT_LOSS:
+            view = _accept_loss(instance, view)
+        _promote_mirror(instance, view)
+
+    record = instance.revise(rules.claimed)
+    if record is None:
+        raise ActionFailed("this node's copy has become stale during the promotion")
+
+    mounts.mount(instance.device, instance.root)
+    for directory in instance.settings.directories:
+        if directory not in record.directories:
+            _move_in(instance, directory)
+        seal(directory, instance.settings.name)
+        bind(instance.root, directory)
+
+
+def _promote_mirror(instance: Instance, view: NodeView) -> None:
+    if view.mirror.is_connected:
+        instance.mirror.promote()
+        return
+
+    record = instance.revise(rules.without_peer, view)
+    if record is None:
+        raise ActionFailed("this node's copy is stale")
+
+    # DRBD asks the fence-peer handler, which now has nothing left to do.
+    instance.state.set(PEER_IS_STALE)
+    try:
+        instance.mirror.promote(is_forced=rules.needs_force(record, view.mirror))
+    finally:
+        instance.state.set(PEER_IS_STALE, "")
+
+
+def create_token() -> str:
+    return os.urandom(8).hex()
+
+
+def _create(instance: Instance) -> None:
+    """Create the first copy. Until its record is committed, an attempt can simply be repeated."""
+    token = create_token()
+    instance.create_copy(token, 0, keeps_old=False)
+    instance.bring_up()
+    instance.mirror.promote(is_forced=True)
+    mounts.create_file_system(instance.device, instance.backing.file_system_id)
+
+    record = rules.created(instance.node, token)
+    if not instance.revise(lambda view: None if view.known_record else record):
+        raise ActionFailed("another node has created the volume")
+
+    # Without this, a cluster that has lost the record would take the copy for an unfinished one.
+    instance.backing.save(record)
+
+
+def _accept_loss(instance: Instance, view: NodeView) -> NodeView:
+    def give_up_other_copy(view: NodeView) -> VolumeRecord | None:
+        is_accepted = rules.plan_promotion(view) is Promotion.ACCEPT_LOSS
+        return rules.with_loss_accepted(view) if is_accepted else None
+
+    if not instance.revise(give_up_other_copy, view):
+        raise ActionFailed("the request to promote this stale copy has lapsed")
+
+    instance.keep_connected(instance.look())
+    return instance.look()
+
+
+def _move_in(instance: Instance, directory: str) -> None:
+    move_in(instance.root, directory, instance.settings.name, instance.settings.owner)
+    if not instance.revise(partial(rules.with_directory, directory=directory)):
+        raise ActionFailed("this node is no longer the primary")
+
+
+def demote(name: str) -> None:
+    """Unmount the volume *name*, and let DRBD accept writes from the peer."""
+    mirror = Mirror(name)
+    if mirror.observe().is_primary:
+        device = mirror.device()
+        mounts.unmount_all(device)
+        _release(mirror, device)
+    RunState(name).set(PROMOTED, "")
+
+
+def _release(mirror: Mirror, device: str) -> None:
+    """Demote DRBD, which refuses that while anything has its device open."""
+    deadline = time.monotonic() + _RELEASE_S
+    while True:
+        try:
+            mirror.demote()
+        except ActionFailed:
+            if time.monotonic() > deadline:
+                raise
+            mounts.end_users(device, signal.SIGKILL)
+            mounts.unmount_in_other_namespaces(device)
+            time.sleep(_POLL_S)
+        else:
+            return

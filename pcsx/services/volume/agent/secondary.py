@@ -1,0 +1,89 @@
+"""The work of a node that is not the primary: keep the copy that the record gives it, if any."""
+
+from __future__ import annotations
+
+from pcsx.services.ocf.call import ActionFailed
+from pcsx.services.volume import rules
+from pcsx.services.volume.record import COPY_REQUEST, loss_request
+from pcsx.services.volume.rules import CopyAction, Disk, NodeView
+
+from .directories import seal
+from .health import describe_secondary
+from .instance import Instance, take_down
+from .upkeep import attempt, publish_report
+
+
+def tend(instance: Instance) -> list[str]:
+    """Bring this node in line with the record, and return what has failed."""
+    view = instance.look()
+    faults = attempt(lambda: _tend_copy(instance, view))
+    faults += attempt(lambda: _seal_directories(instance, view))
+    faults += attempt(lambda: _drop_lapsed_request(instance, view))
+
+    if view.holds_copy:
+        faults += attempt(instance.backing.reserve_space)
+    return faults
+
+
+def _tend_copy(instance: Instance, view: NodeView) -> None:
+    action = rules.plan_copy(view)
+    if action is CopyAction.NONE:
+        if view.mirror.exists:
+            take_down(view.settings.name)
+        return
+
+    if action is not CopyAction.ATTACH:
+        assert view.record is not None
+        if view.request == COPY_REQUEST:
+            instance.cluster.clear_request()
+
+        keeps_old = action is CopyAction.SET_ASIDE
+        instance.create_copy(view.record.token_of(view.node), _needed(view), keeps_old=keeps_old)
+        view = instance.look()
+
+    instance.save_record(view)
+    if not view.mirror.exists:
+        # DRBD refuses a peer whose disk is too small. The caller reports it if this fails.
+        attempt(instance.backing.reserve_space)
+        instance.bring_up()
+    instance.keep_connected(view)
+
+
+def _needed(view: NodeView) -> int:
+    """Return the size that a new copy must have."""
+    sizes = (report.capacity_bytes for report in view.reports.values() if report.is_current)
+    return min(sizes, default=0)
+
+
+def _seal_directories(instance: Instance, view: NodeView) -> None:
+    moved_in = view.record.directories if view.record else ()
+    for directory in view.settings.directories:
+        if directory in moved_in:
+            seal(directory, view.settings.name)
+
+
+def _drop_lapsed_request(instance: Instance, view: NodeView) -> None:
+    if view.request not in ("", COPY_REQUEST, loss_request(view.record)):
+        instance.cluster.clear_request()
+
+
+def report(instance: Instance, faults: list[str]) -> NodeView:
+    """Publish the state of this node with the *faults* of its upkeep, and return that state."""
+    view = instance.look()
+    if view.holds_copy:
+        is_ready = view.mirror.disk is not Disk.MISSING
+    else:
+        obstacles = attempt(lambda: _check_room(instance, view))
+        faults = list(dict.fromkeys((*faults, *obstacles)))
+        is_ready = not obstacles
+
+    publish_report(instance, view, is_ready=is_ready)
+    health = describe_secondary(view, faults, has_split_brain=instance.mirror.has_split_brain())
+    instance.cluster.publish_state(rules.promotion_score(view), health)
+    return view
+
+
+def _check_room(instance: Instance, view: NodeView) -> None:
+    keeps_old = view.record is not None and rules.may_be_unique(view.local, view.record)
+    if obstacle := instance.backing.find_obstacle(_needed(view), keeps_old=keeps_old):
+        raise ActionFailed(obstacle)

@@ -1,0 +1,136 @@
+"""The parameters of an `ocf:pcsx:volume` resource, and the paths that follow from them."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from posixpath import normpath
+from typing import Final, NamedTuple
+
+from pcsx.values import parse_duration_ms
+
+STORAGE_DIRECTORY: Final = "/var/lib/pcsx-volumes"
+"""It is outside pcsx's state, so that removing the cluster or the package keeps the data."""
+RUN_DIRECTORY: Final = "/run/pcsx-volumes"
+PARAMETERS: Final = (
+    "name",
+    "directories",
+    "owner",
+    "source",
+    "standby",
+    "size",
+    "device",
+    "minor",
+    "port",
+    "rebuild_after",
+    "encryption",
+)
+SIZE_MIN: Final = 32 << 20
+SIZE_MAX: Final = 8 << 40
+REBUILD_AFTER: Final = "10min"
+
+_NAME: Final = r"[A-Za-z0-9][A-Za-z0-9_.-]{0,99}"
+_MINOR_MAX: Final = (1 << 20) - 1
+_PORT_MAX: Final = 65_535
+
+
+class VolumeSettings(NamedTuple):
+    """What the configuration says about a volume."""
+
+    name: str
+    directories: tuple[str, ...]
+    owner: str
+    """The user for whom a directory is created that does not exist yet."""
+    source: str
+    """The node that creates the volume, and whose directories are moved into it."""
+    standby: str
+    """The node that is preferred for the second copy."""
+    size_bytes: int
+    """The size of the backing file, or 0 if there is a *device*."""
+    device: str
+    minor: int
+    port: int
+    rebuild_after_s: float
+    is_encrypted: bool
+
+    @classmethod
+    def parse(cls, params: Mapping[str, str]) -> VolumeSettings:
+        """Return what *params* describe, or raise `ValueError` with a message for the user."""
+        name = params.get("name", "")
+        if not is_volume_name(name):
+            raise ValueError("name must consist of up to 100 letters, digits and _.-")
+
+        directories = tuple(dict.fromkeys(params.get("directories", "").split(",")))
+        if not all(map(_is_plain_path, directories)):
+            raise ValueError("directories must be absolute paths, separated by commas")
+
+        device = params.get("device", "")
+        if device and not (re.fullmatch(r"/dev/[\w/.:+@=-]+", device) and _is_plain_path(device)):
+            raise ValueError("device must be a path below /dev")
+
+        rebuild_after_ms = parse_duration_ms(params.get("rebuild_after") or REBUILD_AFTER)
+        if rebuild_after_ms is None:
+            raise ValueError(f"rebuild_after must be a duration, such as {REBUILD_AFTER}")
+
+        encryption = params.get("encryption") or "ipsec"
+        if encryption not in ("ipsec", "none"):
+            raise ValueError("encryption must be ipsec or none")
+
+        return cls(
+            name=name,
+            directories=directories,
+            owner=params.get("owner", ""),
+            source=params.get("source", ""),
+            standby=params.get("standby", ""),
+            size_bytes=0 if device else parse_size(params.get("size", "")),
+            device=device,
+            minor=_parse_number(params, "minor", 0, _MINOR_MAX),
+            port=_parse_number(params, "port", 1, _PORT_MAX),
+            rebuild_after_s=rebuild_after_ms / 1000,
+            is_encrypted=encryption != "none",
+        )
+
+
+def is_volume_name(name: str) -> bool:
+    """Return whether *name* is safe in paths, attribute names and DRBD's configuration."""
+    return re.fullmatch(_NAME, name) is not None
+
+
+def storage_directory(name: str) -> str:
+    """Return the directory that has this node's copy of the volume *name*."""
+    return f"{STORAGE_DIRECTORY}/{name}"
+
+
+def run_directory(name: str) -> str:
+    """Return the directory with what is known about the volume *name* until the next boot."""
+    return f"{RUN_DIRECTORY}/{name}"
+
+
+def mount_root(name: str) -> str:
+    """Return where the primary mounts the file system of the volume *name*."""
+    return f"{run_directory(name)}/root"
+
+
+def parse_size(text: str) -> int:
+    """Return the bytes in a size such as `500M` or `1.5GiB`, rounded up to a whole MiB."""
+    match = re.fullmatch(r"([0-9]{1,9}(?:\.[0-9]{1,3})?) ?([MGT])(?:i?B)?", text.strip(), re.I)
+    if match is None:
+        raise ValueError("size must be a number with the unit M, G or T, such as 10G")
+
+    mebibytes = float(match[1]) * 1024 ** "MGT".index(match[2].upper())
+    size = int(-(-mebibytes // 1)) << 20
+    if not SIZE_MIN <= size <= SIZE_MAX:
+        raise ValueError(f"size must be between {SIZE_MIN >> 20}M and {SIZE_MAX >> 40}T")
+    return size
+
+
+def _is_plain_path(path: str) -> bool:
+    is_absolute = re.match("/[^/]", path) is not None
+    return is_absolute and path.isprintable() and normpath(path) == path
+
+
+def _parse_number(params: Mapping[str, str], name: str, lowest: int, highest: int) -> int:
+    text = params.get(name, "")
+    if not re.fullmatch("[0-9]{1,7}", text) or not lowest <= int(text) <= highest:
+        raise ValueError(f"{name} must be a number from {lowest} to {highest}")
+    return int(text)
