@@ -81,6 +81,9 @@ LAYERS = {
 SERVICE_LAYERS = {
     "service": 1,
     "config": 1,
+    "settings": 1,
+    "record": 1,
+    "decisions": 1,
     "agent": 2,
     "adapter": 2,
     "probe": 2,

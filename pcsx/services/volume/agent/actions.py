@@ -21,7 +21,7 @@ from pcsx.services.ocf.call import (
     print_exit_reason,
 )
 from pcsx.services.ocf.files import read
-from pcsx.services.volume.rules import Disk
+from pcsx.services.volume.decisions import Disk
 from pcsx.services.volume.settings import PARAMETERS, VolumeSettings, is_volume_name
 
 from . import fence_peer, primary, promotion, secondary

@@ -20,8 +20,8 @@ from typing import Final, NamedTuple, TypedDict
 
 from pcsx.services.ocf.call import ActionFailed
 from pcsx.services.ocf.files import read, remove, sync, write
+from pcsx.services.volume.decisions import LocalCopy
 from pcsx.services.volume.record import VolumeRecord, parse_record
-from pcsx.services.volume.rules import LocalCopy
 from pcsx.services.volume.settings import STORAGE_DIRECTORY, VolumeSettings, storage_directory
 from pcsx.text.typed_json import decode
 

@@ -9,9 +9,9 @@ import time
 from typing import Final
 
 from pcsx.services.ocf.call import FAILED, ActionFailed
-from pcsx.services.volume import rules
+from pcsx.services.volume import decisions
+from pcsx.services.volume.decisions import NodeView
 from pcsx.services.volume.record import VolumeRecord
-from pcsx.services.volume.rules import NodeView
 
 from .instance import Instance
 from .promotion import PEER_IS_STALE, PROMOTED
@@ -62,4 +62,4 @@ def fence_peer(instance: Instance) -> int:
 
 def _go_on_alone(view: NodeView) -> VolumeRecord | None:
     # If the peer has returned, DRBD has resumed by itself.
-    return None if view.mirror.is_connected else rules.without_peer(view)
+    return None if view.mirror.is_connected else decisions.without_peer(view)

@@ -13,8 +13,8 @@ from pcsx.common.health import (
     warning,
 )
 from pcsx.services.filesystem.probe import WriteProbe, WriteState
-from pcsx.services.volume import rules
-from pcsx.services.volume.rules import Disk, NodeView, Obstacle
+from pcsx.services.volume import decisions
+from pcsx.services.volume.decisions import Disk, NodeView, Obstacle
 
 from .mounts import Space
 
@@ -53,7 +53,7 @@ def explain_obstacle(obstacle: Obstacle, view: NodeView) -> str:
 
 def describe_secondary(view: NodeView, faults: list[str], *, has_split_brain: bool) -> AgentHealth:
     """Return the health of a standby or a spare."""
-    plan = rules.plan_promotion(view)
+    plan = decisions.plan_promotion(view)
     record = view.known_record
     is_spare = not view.holds_copy and (record is None or view.node not in record.nodes)
 
@@ -66,11 +66,11 @@ def describe_secondary(view: NodeView, faults: list[str], *, has_split_brain: bo
     elif isinstance(plan, Obstacle):
         health = _describe_unusable(plan, view)
     else:
-        health = AgentHealth("standby, current" if rules.is_current(view) else "standby")
+        health = AgentHealth("standby, current" if decisions.is_current(view) else "standby")
 
     state = ReplicaState(
         serves=True,
-        is_current=rules.is_current(view),
+        is_current=decisions.is_current(view),
         is_excluded=is_spare,
         is_vital=view.mirror.is_connected and _is_only_source(view),
         volume=_volume_state(view, "spare" if is_spare else "standby", None),
@@ -80,7 +80,7 @@ def describe_secondary(view: NodeView, faults: list[str], *, has_split_brain: bo
 
 def _describe_unusable(obstacle: Obstacle, view: NodeView) -> AgentHealth:
     text = explain_obstacle(obstacle, view)
-    if any(report.is_current for report in view.reports.values()) or rules.is_current(view):
+    if any(report.is_current for report in view.reports.values()) or decisions.is_current(view):
         return warning(text)
 
     if not view.holds_copy or view.mirror.disk in (Disk.INCONSISTENT, Disk.MISSING):

@@ -10,9 +10,9 @@ from typing import Final
 
 from pcsx.services.ocf.call import ActionFailed, get_parameter
 from pcsx.services.ocf.files import read, remove, write
-from pcsx.services.volume import rules
+from pcsx.services.volume import decisions
+from pcsx.services.volume.decisions import Disk, NodeView
 from pcsx.services.volume.record import VolumeRecord
-from pcsx.services.volume.rules import Disk, NodeView
 from pcsx.services.volume.settings import VolumeSettings, mount_root, run_directory
 
 from .backing import Backing, detach_files
@@ -70,7 +70,7 @@ class Instance:
 
     def look(self) -> NodeView:
         """Return what this node knows now."""
-        # The order matters: see `rules.py`.
+        # The order matters: see `decisions.py`.
         record = self.cluster.read_record()
         view = NodeView(
             node=self.node,
@@ -108,7 +108,7 @@ class Instance:
         raise ActionFailed("the volume's record keeps changing")
 
     def save_record(self, view: NodeView) -> None:
-        if view.record is not None and rules.should_save(view):
+        if view.record is not None and decisions.should_save(view):
             self.backing.save(view.record)
 
     def connection(self, view: NodeView) -> Connection | None:

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 
 from pcsx.services.ocf.call import NOT_INSTALLED, ActionFailed
 from pcsx.services.ocf.files import read, remove, write
-from pcsx.services.volume.rules import Disk, MirrorState
+from pcsx.services.volume.decisions import Disk, MirrorState
 from pcsx.services.volume.settings import VolumeSettings, run_directory
 
 from .backing import Disks
@@ -234,7 +234,10 @@ class Mirror:
 
     def grow(self) -> None:
         """Use all space that both disks have. Nothing was written there, so it needs no resync."""
-        self._administer("resize", "--assume-clean")
+        run("drbdsetup", "resize", self.device(), "--assume-clean")
+
+        # This notes where the metadata is, so that it is found if a device grows while detached.
+        run("drbdsetup", "check-resize", self.device(), accepted=range(256))
 
     def take_down(self) -> None:
         """Remove the resource from the kernel."""

@@ -7,9 +7,9 @@ from typing import Final
 
 from pcsx.services.filesystem.probe import WriteProbe, probe_writes
 from pcsx.services.ocf.call import FAILED_PROMOTED, ActionFailed
-from pcsx.services.volume import rules
+from pcsx.services.volume import decisions
+from pcsx.services.volume.decisions import Disk, NodeView
 from pcsx.services.volume.record import Copy, VolumeRecord
-from pcsx.services.volume.rules import Disk, NodeView
 
 from . import mounts
 from .health import PrimaryFacts, describe_primary
@@ -48,8 +48,8 @@ def _resume_writes(instance: Instance) -> None:
     if view.mirror.is_connected:
         return
 
-    instance.revise(rules.restored, view)
-    if instance.revise(rules.without_peer):
+    instance.revise(decisions.restored, view)
+    if instance.revise(decisions.without_peer):
         instance.mirror.resume_writes()
 
 
@@ -57,9 +57,9 @@ def _keep_record(instance: Instance, view: NodeView) -> None:
     now_s = int(time.time())
 
     def revision(view: NodeView) -> VolumeRecord | None:
-        if standby := rules.choose_standby(view, instance.cluster.addresses, now_s):
-            return rules.with_standby(view, Copy(standby, create_token()))
-        return rules.restored(view) or rules.observed(view, now_s)
+        if standby := decisions.choose_standby(view, instance.cluster.addresses, now_s):
+            return decisions.with_standby(view, Copy(standby, create_token()))
+        return decisions.restored(view) or decisions.observed(view, now_s)
 
     if instance.revise(revision, view):
         instance.keep_connected(instance.look())
@@ -100,7 +100,7 @@ def report(instance: Instance, faults: list[str], *, probes: bool = True) -> Non
 
     publish_report(instance, view, is_ready=True)
     health = describe_primary(view, facts, faults, failure)
-    instance.cluster.publish_state(rules.primary_score(view), health)
+    instance.cluster.publish_state(decisions.primary_score(view), health)
     if failure:
         raise ActionFailed(failure, FAILED_PROMOTED)
 
@@ -111,7 +111,7 @@ def _probe(instance: Instance) -> WriteProbe:
 
 
 def _find_failure(view: NodeView, unmounted: list[str], probe: WriteProbe | None) -> str:
-    if not rules.has_claim(view):
+    if not decisions.has_claim(view):
         return "DRBD is primary here, but the cluster has not recorded that"
     if not view.mirror.has_data:
         return "this node's disk has failed"

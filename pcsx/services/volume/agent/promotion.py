@@ -9,9 +9,9 @@ from functools import partial
 from typing import Final
 
 from pcsx.services.ocf.call import ActionFailed
-from pcsx.services.volume import rules
+from pcsx.services.volume import decisions
+from pcsx.services.volume.decisions import NodeView, Obstacle, Promotion
 from pcsx.services.volume.record import VolumeRecord
-from pcsx.services.volume.rules import NodeView, Obstacle, Promotion
 
 from . import mounts
 from .directories import bind, move_in, seal
@@ -31,7 +31,7 @@ _POLL_S: Final = 0.2
 def promote(instance: Instance) -> None:
     """Make this node the primary, or raise `ActionFailed`."""
     view = instance.await_peer(_CONNECT_S)
-    plan = rules.plan_promotion(view)
+    plan = decisions.plan_promotion(view)
     if isinstance(plan, Obstacle):
         raise ActionFailed(explain_obstacle(plan, view))
 
@@ -43,7 +43,7 @@ def promote(instance: Instance) -> None:
             view = _accept_loss(instance, view)
         _promote_mirror(instance, view)
 
-    record = instance.revise(rules.claimed)
+    record = instance.revise(decisions.claimed)
     if record is None:
         raise ActionFailed("this node's copy has become stale during the promotion")
 
@@ -60,14 +60,14 @@ def _promote_mirror(instance: Instance, view: NodeView) -> None:
         instance.mirror.promote()
         return
 
-    record = instance.revise(rules.without_peer, view)
+    record = instance.revise(decisions.without_peer, view)
     if record is None:
         raise ActionFailed("this node's copy is stale")
 
     # DRBD asks the fence-peer handler, which now has nothing left to do.
     instance.state.set(PEER_IS_STALE)
     try:
-        instance.mirror.promote(is_forced=rules.needs_force(record, view.mirror))
+        instance.mirror.promote(is_forced=decisions.needs_force(record, view.mirror))
     finally:
         instance.state.set(PEER_IS_STALE, "")
 
@@ -84,7 +84,7 @@ def _create(instance: Instance) -> None:
     instance.mirror.promote(is_forced=True)
     mounts.create_file_system(instance.device, instance.backing.file_system_id)
 
-    record = rules.created(instance.node, token)
+    record = decisions.created(instance.node, token)
     if not instance.revise(lambda view: None if view.known_record else record):
         raise ActionFailed("another node has created the volume")
 
@@ -94,8 +94,8 @@ def _create(instance: Instance) -> None:
 
 def _accept_loss(instance: Instance, view: NodeView) -> NodeView:
     def give_up_other_copy(view: NodeView) -> VolumeRecord | None:
-        is_accepted = rules.plan_promotion(view) is Promotion.ACCEPT_LOSS
-        return rules.with_loss_accepted(view) if is_accepted else None
+        is_accepted = decisions.plan_promotion(view) is Promotion.ACCEPT_LOSS
+        return decisions.with_loss_accepted(view) if is_accepted else None
 
     if not instance.revise(give_up_other_copy, view):
         raise ActionFailed("the request to promote this stale copy has lapsed")
@@ -106,7 +106,7 @@ def _accept_loss(instance: Instance, view: NodeView) -> NodeView:
 
 def _move_in(instance: Instance, directory: str) -> None:
     move_in(instance.root, directory, instance.settings.name, instance.settings.owner)
-    if not instance.revise(partial(rules.with_directory, directory=directory)):
+    if not instance.revise(partial(decisions.with_directory, directory=directory)):
         raise ActionFailed("this node is no longer the primary")
 
 

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from pcsx.services.ocf.call import ActionFailed
-from pcsx.services.volume import rules
+from pcsx.services.volume import decisions
+from pcsx.services.volume.decisions import CopyAction, Disk, NodeView
 from pcsx.services.volume.record import COPY_REQUEST, loss_request
-from pcsx.services.volume.rules import CopyAction, Disk, NodeView
 
 from .directories import seal
 from .health import describe_secondary
@@ -26,7 +26,7 @@ def tend(instance: Instance) -> list[str]:
 
 
 def _tend_copy(instance: Instance, view: NodeView) -> None:
-    action = rules.plan_copy(view)
+    action = decisions.plan_copy(view)
     if action is CopyAction.NONE:
         if view.mirror.exists:
             take_down(view.settings.name)
@@ -79,11 +79,11 @@ def report(instance: Instance, faults: list[str]) -> NodeView:
 
     publish_report(instance, view, is_ready=is_ready)
     health = describe_secondary(view, faults, has_split_brain=instance.mirror.has_split_brain())
-    instance.cluster.publish_state(rules.promotion_score(view), health)
+    instance.cluster.publish_state(decisions.promotion_score(view), health)
     return view
 
 
 def _check_room(instance: Instance, view: NodeView) -> None:
-    keeps_old = view.record is not None and rules.may_be_unique(view.local, view.record)
+    keeps_old = view.record is not None and decisions.may_be_unique(view.local, view.record)
     if obstacle := instance.backing.find_obstacle(_needed(view), keeps_old=keeps_old):
         raise ActionFailed(obstacle)

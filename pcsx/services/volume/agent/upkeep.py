@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from pcsx.services.ocf.call import ActionFailed
-from pcsx.services.volume import rules
+from pcsx.services.volume import decisions
+from pcsx.services.volume.decisions import NodeView
 from pcsx.services.volume.record import COPY_REQUEST, NodeReport
-from pcsx.services.volume.rules import NodeView
 
 from .instance import Instance
 
@@ -32,7 +32,7 @@ def publish_report(instance: Instance, view: NodeView, *, is_ready: bool) -> Non
         saved=view.local.saved,
         capacity_bytes=instance.backing.capacity_bytes(),
         is_ready=is_ready,
-        is_current=rules.is_current(view),
+        is_current=decisions.is_current(view),
         wants_copy=view.request == COPY_REQUEST,
     )
     instance.cluster.publish_report(report)
