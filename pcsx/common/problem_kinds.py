@@ -334,6 +334,10 @@ FAILOVER_AT_RISK = _kind("failover-at-risk", "readiness", "warning", "{commands}
 LOCAL_DATA = _kind("local-data", "readiness", "warning",
     "pcsx resource meta {resource} pcsx-data=none",
     "A program keeps data on its node, and would start without it after a failover.")
+NEVER_REACHED = _kind("never-reached", "readiness", "warning",
+    "pcsx resource meta {resource} pcsx-clients-only=all",
+    "No other node has ever reached a virtual IP. Either the network does not deliver it, or only "
+    "clients may connect.")
 WITNESS_NEEDED = _kind("witness-needed", "readiness", "warning", "pcsx quorum status",
     "The cluster would lose quorum without the witness.")
 WITNESS_OF_ONE_NODE = _kind("witness-of-one-node", "readiness", "warning",

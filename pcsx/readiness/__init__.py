@@ -17,7 +17,8 @@ and can fence it. Their results and the reports make up `ReadinessFacts`, which 
 clients, after `redaction` for users with limited rights. From these, `reports` and `drift` compare
 the nodes, and `takeovers` grades each service on each standby (`assessment`). `replicas` adds what
 the instances of a replicated service report about their copies, and `local_data` the
-directories that a program would leave behind.
+directories that a program would leave behind. `reachability` judges whether other nodes can connect
+to the `endpoints` of the services, and `reach_ratings` applies that.
 
 **Outputs.** `verdict` returns `Readiness` for the status, the metrics and the web UI. `findings`
 and `guest_memory` have the warnings that commands print.

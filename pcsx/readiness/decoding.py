@@ -59,6 +59,7 @@ _FACTS: Final[_Defaults] = {
     "has_services": True,
     "lacks_fence_device": False,
     "held": [],
+    "reachability": {},
 }
 
 _T = TypeVar("_T")

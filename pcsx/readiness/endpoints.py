@@ -1,52 +1,95 @@
 """Determine where clients reach each service: at its virtual IPs, on which TCP ports.
 
-A service counts as tested on a node only after another node has connected to these *endpoints*
-(`daemon/readiness/reach_probes.py`).
+Each node lists these *endpoints* in its readiness report, because only it can read the servers'
+configuration files. All members then probe them (`reachability.py`).
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from datetime import datetime
+from collections.abc import Iterable, Mapping, Sequence
 from ipaddress import ip_address
-from typing import Final, NamedTuple
+from typing import Final
 
-from pcsx.cib.document import Cib
+from pcsx.cib.document import Cib, by_sections
 from pcsx.cib.resources.agents import virtual_ip_in
-from pcsx.cib.resources.health_checks import Check
-from pcsx.pe.read.working_set import working_set
-from pcsx.readiness.start_checks import Endpoint, StartCheck, start_checks
-from pcsx.services.catalog import ADDRESS_AGENTS, DEFAULT_PORTS, WEB_SERVERS
+from pcsx.common.checksums import checksum_of
+from pcsx.readiness.model import Endpoint, StartReport
+from pcsx.readiness.start_checks import StartCheck
+from pcsx.services.catalog import ADDRESS_AGENTS, ADDRESS_MOVERS, DATABASE_AGENTS, DEFAULT_PORTS
 
+CLIENTS_ONLY: Final = "pcsx-clients-only"
+"""The meta attribute with the ports of a virtual IP that other nodes may not use, or `all`."""
+ENDPOINTS_MAX: Final = 1000
+"""The maximum number of endpoints in a report, which must fit into a node's status."""
 _WILDCARDS: Final = ("", "*", "0.0.0.0", "::")
 
 Listeners = Sequence[tuple[str, int]]
 
 
 def find_endpoints(
-    checks: Sequence[StartCheck], listeners: Mapping[str, Listeners]
+    checks: Sequence[StartCheck],
+    listeners: Mapping[str, Listeners],
+    optional_ports: Mapping[str, Sequence[int]] | None = None,
 ) -> dict[str, Endpoint]:
-    """Return the endpoint of each virtual IP that has a known port, by its resource.
+    """Return the endpoint of each virtual IP, by its resource.
 
     *listeners* are the addresses and ports in the configuration of each known server.
     """
     users: dict[str, list[StartCheck]] = {}
     for check in checks:
         for id in check.virtual_ips:
-            users.setdefault(id, []).append(check)
+            if id == check.resource or check.agent[2] not in ADDRESS_AGENTS:
+                users.setdefault(id, []).append(check)
+
     endpoints = {}
-    for vip in (check for check in checks if check.resource in users):
-        id = vip.resource
-        params = dict(vip.params)
-        try:
-            address = str(ip_address(virtual_ip_in(params)))
-        except ValueError:
+    for vip in [check for check in checks if check.resource in users][:ENDPOINTS_MAX]:
+        address = _normalized(virtual_ip_in(dict(vip.params)))
+        # A cloned address is on several nodes, so it is unknown which of them would answer.
+        if not address or vip.is_clone or "ports" in vip.skipped:
             continue
-        ports = {p for user in users[id] for p in _ports(user, address, listeners[user.resource])}
-        if ports and "ports" not in vip.skipped:
-            resources = frozenset(user.resource for user in users[id])
-            endpoints[id] = Endpoint(address, tuple(sorted(ports)), resources)
+
+        ports: set[int] = set()
+        optional: set[int] = set()
+        for user in users[vip.resource]:
+            ports |= _ports(user, address, listeners[user.resource])
+            optional.update((optional_ports or {}).get(user.resource, ()))
+        endpoints[vip.resource] = _build_endpoint(
+            vip, address, users[vip.resource], ports, optional
+        )
     return endpoints
+
+
+def _build_endpoint(
+    vip: StartCheck, address: str, users: list[StartCheck], ports: set[int], optional: set[int]
+) -> Endpoint:
+    declared = dict(vip.meta).get(CLIENTS_ONLY, "").replace(",", " ").split()
+    shared_ports = {port for port in ports if str(port) not in declared}
+    is_clients_only = "all" in declared or bool(ports and not shared_ports)
+    if not is_clients_only:  # otherwise the holder still tries them all
+        ports = shared_ports
+    optional = {port for port in optional - ports if str(port) not in declared}
+
+    movers = sorted(user.agent for user in users if user.agent in ADDRESS_MOVERS)
+    # An address on the loopback interface is announced by a routing daemon.
+    is_routed = dict(vip.params).get("nic") == "lo"
+    return Endpoint(
+        address,
+        tuple(sorted(ports)),
+        tuple(sorted(user.resource for user in users)),
+        tuple(sorted(optional)),
+        route=checksum_of([repr((vip.params, movers)).encode()]),
+        is_slow=bool(movers) or is_routed,
+        is_clients_only=is_clients_only,
+        is_port_certain=len(ports) == 1 and any(user.agent in DATABASE_AGENTS for user in users),
+    )
+
+
+def _normalized(text: str) -> str:
+    """Return the IP address *text* in its usual spelling, or "" if it is none."""
+    try:
+        return str(ip_address(text))
+    except ValueError:
+        return ""
 
 
 def _ports(check: StartCheck, address: str, listeners: Listeners) -> set[int]:
@@ -60,31 +103,30 @@ def _ports(check: StartCheck, address: str, listeners: Listeners) -> set[int]:
     return named or ({default} if default else set())
 
 
-class ClientPort(NamedTuple):
-    """The *check* of a TCP port at a virtual IP, and the top-level *services* that provide it."""
+def merge_endpoints(reports: Iterable[StartReport], basis: str) -> dict[str, Endpoint]:
+    """Return the endpoints of all *reports*. Those for the configuration *basis* take precedence.
 
-    check: Check
-    services: frozenset[str]
+    The ports are those of any node, or a standby whose server lacks one would seem to work.
+    """
+    endpoints: dict[str, Endpoint] = {}
+    bases: dict[str, str] = {}
+    for report in sorted(reports, key=lambda report: report["basis"] != basis):
+        for id, endpoint in report.get("endpoints", {}).items():
+            first = endpoints.setdefault(id, endpoint)
+            is_same_basis = bases.setdefault(id, report["basis"]) == report["basis"]
+            if is_same_basis and endpoint != first and endpoint.address == first.address:
+                ports = {*first.ports, *endpoint.ports}
+                optional = {*first.optional_ports, *endpoint.optional_ports} - ports
+                endpoints[id] = first._replace(
+                    ports=tuple(sorted(ports)), optional_ports=tuple(sorted(optional))
+                )
+    return endpoints
 
 
-def client_ports(cib: Cib, wall: datetime) -> dict[ClientPort, list[str]]:
-    """Return the known ports whose resources are all running, with the nodes of their address."""
-    work = working_set(cib, wall)
-    ports = dict[ClientPort, list[str]]()
-    hosts = {
-        id: sorted({node.name for rsc in instances for node in rsc.active})
-        for id, instances in work.by_base_id.items()
-    }
-    addresses = (id for id, (rsc, *_) in work.by_base_id.items() if rsc.agent[2] in ADDRESS_AGENTS)
-    for host in sorted({host for id in addresses for host in hosts[id]}):
-        checks = start_checks(cib, wall, host)
-        # The servers' files are not available here. A wrong guess is unreachable from the start.
-        web = {c.resource for c in checks if c.agent[2] in WEB_SERVERS and not c.probable_ports}
-        listeners = {c.resource: [("*", 80), ("*", 443)] * (c.resource in web) for c in checks}
-        for id, (ip, numbers, members, _) in find_endpoints(checks, listeners).items():
-            if host in hosts[id] and all(hosts[member] for member in members):
-                services = frozenset(work.by_base_id[member][0].topmost.id for member in members)
-                url = f"tcp://[{ip}]" if ":" in ip else f"tcp://{ip}"
-                probes = (Check(f"{url}:{port}", options=(("timeout", "2s"),)) for port in numbers)
-                ports |= {ClientPort(probe, services): hosts[id] for probe in probes}
-    return ports
+@by_sections("resources")
+def configured_addresses(cib: Cib) -> frozenset[str]:
+    """Return the addresses that any resource, even a disabled one, might use as a virtual IP."""
+    names = set(ADDRESS_AGENTS.values())
+    pairs = cib.tree.iterfind("configuration/resources//nvpair")
+    values = (pair.get("value", "") for pair in pairs if pair.get("name") in names)
+    return frozenset(filter(None, map(_normalized, values)))

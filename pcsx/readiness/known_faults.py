@@ -85,9 +85,14 @@ def _definitions(cib: Cib, ids: Collection[str]) -> dict[str, str]:
     return checksums
 
 
-def with_known_faults(state: NodeStateRecord, known: KnownFaults) -> NodeStateRecord:
-    """Return a node's *state* with the attribute `WILL_FAIL`, if it has any faults."""
-    ids = sorted(id for id, node in known if node == state.uname)
+def with_known_faults(
+    state: NodeStateRecord, known: KnownFaults, unreachable: Collection[str] = ()
+) -> NodeStateRecord:
+    """Return a node's *state* with the attribute `WILL_FAIL`, if it has any faults.
+
+    *unreachable* are the virtual IPs that would start there, but not answer.
+    """
+    ids = sorted({id for id, node in known if node == state.uname}.union(unreachable))
     # Precomputed plans expect a lost node to keep its attributes until it is fenced, and no longer.
     if not ids or state.expected != "member":
         return state

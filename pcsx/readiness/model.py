@@ -82,6 +82,48 @@ class UsedPaths(TypedDict):
     """The files that do not exist, although neither the service nor a dependency provides them."""
 
 
+class Endpoint(NamedTuple):
+    """The *address* of a virtual IP, and the TCP *ports* of the *resources* that run with it."""
+
+    address: str
+    ports: tuple[int, ...]
+    resources: tuple[str, ...]
+    optional_ports: tuple[int, ...] = ()
+    """The ports that a service need not answer on to count as tested."""
+    route: str = ""
+    """A checksum of how the address gets to its node."""
+    is_slow: bool = False
+    """Whether a provider or a routing protocol moves the address, which may take a while."""
+    is_clients_only: bool = False
+    """Whether the administrator has declared that the other nodes may not connect."""
+    is_port_certain: bool = False
+    """Whether its one port is no guess, so that the holder must be able to connect to it."""
+
+
+ReachState = Literal["idle", "unprobed", "trying", "reached", "missed", "lost"]
+"""`idle`: its services are not running. `unprobed`: no other node can or may try it. `missed`: only
+its holder gets an answer. `lost`: the other nodes have waited long enough for any server to start.
+"""
+
+
+class AddressReach(TypedDict):
+    """The verdict on a virtual IP (`reachability`), which is on the `node`."""
+
+    address: str
+    resources: list[str]
+    node: str
+    state: ReachState
+    was_reached: bool
+    """Whether another node has ever reached it, wherever it was running."""
+    port: int
+    """A port that does not answer; 0 if there is none, or if only the address is probed."""
+    tried_from: list[str]
+    failed_on: list[str]
+    """The nodes on which it was unreachable when it last ran there."""
+    is_clients_only: bool
+    is_slow: bool
+
+
 class StartReport(TypedDict):
     """A member's checks of whether it could start each resource. Most tables are by resource."""
 
@@ -122,6 +164,8 @@ class StartReport(TypedDict):
     """In a precheck, the resources whose fault would move with them to any other node."""
     local_data: NotRequired[dict[str, list[str]]]
     """The directories in which each program keeps data that would not follow it; since 0.7."""
+    endpoints: NotRequired[dict[str, Endpoint]]
+    """Where clients would reach the services, by virtual IP; since 0.7."""
 
 
 class FaultyLink(NamedTuple):
@@ -331,6 +375,8 @@ class ReadinessFacts(TypedDict):
     lacks_fence_device: bool
     held: list[str]
     """The resources that the ownership record keeps from starting elsewhere; since 0.7."""
+    reachability: dict[str, AddressReach]
+    """By virtual IP; since 0.7."""
 
 
 class NodeRating(Rating):

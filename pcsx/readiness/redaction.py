@@ -12,6 +12,7 @@ from typing import Final
 from pcsx.common.health import AgentHealth
 from pcsx.readiness.drift import find_drift
 from pcsx.readiness.model import (
+    AddressReach,
     DeadLink,
     DownService,
     ForecastReport,
@@ -52,6 +53,10 @@ def without_details(facts: ReadinessFacts, readable: Collection[str]) -> Readine
                 name(id): text if id in readable else hidden_health for id, text in by_id.items()
             }
             for node, by_id in facts["health"].items()
+        },
+        "reachability": {
+            name(id): redactor.redact_reach(id, reach)
+            for id, reach in facts["reachability"].items()
         },
         "replicas": {name(id): states for id, states in facts["replicas"].items()},
         "health_fields": {
@@ -114,6 +119,12 @@ class Redactor:
         for kind in KINDS:
             redacted[kind] = dict.fromkeys(map(name, report[kind]), why)
         return redacted
+
+    def redact_reach(self, id: str, reach: AddressReach) -> AddressReach:
+        resources = [*map(self.visible_name, reach["resources"])]
+        if all(resource in self._readable for resource in (id, *reach["resources"])):
+            return reach
+        return {**reach, "resources": resources, "address": "its address", "port": 0}
 
     def redact_forecast(self, forecast: ForecastReport) -> ForecastReport:
         name = self.visible_name

@@ -220,12 +220,9 @@ class _Round:
             limit_listings(report["configs"], _LISTED_FILES_MAX)
         # A *need* is the text of a risk without its suggested command, so it goes with that risk.
         report["needs"] = {id: need for id, need in report["needs"].items() if id in report[RISKS]}
-        endpoints = find_endpoints(checks, self._listeners)
-        for vip, endpoint in endpoints.items():
-            ports = {port for id in endpoint.resources for port in self._optional_ports[id]}
-            endpoints[vip] = endpoint._replace(optional_ports=tuple(sorted(ports)))
+        report["endpoints"] = find_endpoints(checks, self._listeners, self._optional_ports)
         validated_checks = frozenset(self._validated_checks)
-        cache = CheckCache(self._examinations, validated_checks, self._trials, endpoints)
+        cache = CheckCache(self._examinations, validated_checks, self._trials)
         return RoundResult(report, cache)
 
 

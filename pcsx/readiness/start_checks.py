@@ -143,16 +143,6 @@ class Trial(NamedTuple):
     traits: Mapping[str, FileTraits]
 
 
-class Endpoint(NamedTuple):
-    """The *address* of a virtual IP, and the TCP *ports* of the *resources* that run with it."""
-
-    address: str
-    ports: tuple[int, ...]
-    resources: frozenset[str]
-    optional_ports: tuple[int, ...] = ()
-    """They may be open only to the clients' network, so they count once a node has reached them."""
-
-
 class CheckRemark(NamedTuple):
     """A problem of some *kind* that a check has found, with the reason *text*."""
 
@@ -207,7 +197,6 @@ class CheckCache:
     validated_checks: frozenset[str] = frozenset()
     """The checksums of the checks whose validation has passed since the daemon started."""
     trials: Mapping[str, Trial] = field(default_factory=dict)
-    endpoints: Mapping[str, Endpoint] = field(default_factory=dict)
     local_data: Mapping[str, LocalDataFiles] = field(default_factory=dict)
 
 

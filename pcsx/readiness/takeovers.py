@@ -24,6 +24,7 @@ from pcsx.readiness.model import (
     RemarkKind,
     TakeoverGroup,
 )
+from pcsx.readiness.reach_ratings import assess_reach
 from pcsx.readiness.replicas import States, assess_loss, assess_standby
 from pcsx.readiness.reports import (
     EXCUSED,
@@ -159,6 +160,8 @@ class TakeoverTable:
         # Local data comes first, so that it is the reason among assessments of the same grade.
         assessments = [grade for id in members for grade in assess_local_data(self._reports, id)]
         assessments += (self._assess_primitive(id, node) for id in members)
+
+        assessments += assess_reach(self._facts["reachability"], service, members, node)
 
         # A drill tests the service from another machine. It can fail because of a firewall even
         # though all local checks pass.

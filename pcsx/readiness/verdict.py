@@ -37,6 +37,7 @@ from pcsx.readiness.model import (
     SetupStep,
     StartReport,
 )
+from pcsx.readiness.reach_ratings import reach_problems
 from pcsx.readiness.reports import FAULTS, Remark, collect_remarks, is_fatal_start
 from pcsx.readiness.silent_faults import silent_problems
 from pcsx.readiness.takeovers import TakeoverTable
@@ -307,6 +308,7 @@ def _problems(
 ) -> Iterator[Problem]:
     """Yield the status warnings. Nodes whose loss has the same consequence share one warning."""
     yield from _carrier_problems(facts["readiness"])
+    yield from reach_problems(facts["reachability"])
     yield from silent_problems(facts["faults"])
 
     nodes: dict[tuple[str, str], list[str]] = {}

@@ -38,6 +38,9 @@ counts from the last contact with its node.
 WATCHDOG_PLACEMENT: Final = 7
 """From this level on, all nodes can read a decision that avoids a node without a watchdog."""
 
+REACH_RECORDS: Final = 7
+"""From this level on, the log records where each virtual IP was reached, and where it was not."""
+
 
 def speaks(features: Range, level: int) -> bool:
     """Return whether *level* is within the range *features*."""

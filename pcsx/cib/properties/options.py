@@ -497,6 +497,11 @@ META: Final = _table((
         own=True,
     ),
     Option(
+        "pcsx-clients-only", Kind.STRING, "",
+        "The ports of a virtual IP that only clients may reach, or 'all'",
+        own=True,
+    ),
+    Option(
         "pcsx-data", Kind.CHOICE, "",
         "Set to 'none' if a program does not need the files on its node after a failover",
         ("none",), own=True,

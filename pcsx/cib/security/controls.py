@@ -29,7 +29,14 @@ HEALTH_FIELDS: Final = "pcsx-report-"
 SELF_REPORTED_PREFIXES: Final = (HEALTH, HEALTH_FIELDS, "pcsx-rolling", "pcsx-restart-until")
 """Prefixes of the `pcsx-` attributes that a remote node may set for itself."""
 HARMLESS_META: Final = frozenset(
-    ("pcsx-reserve", "pcsx-skip-checks", "pcsx-data", "pcsx-failed-migration", "pcsx-reboot-time")
+    (
+        "pcsx-reserve",
+        "pcsx-skip-checks",
+        "pcsx-data",
+        "pcsx-clients-only",
+        "pcsx-failed-migration",
+        "pcsx-reboot-time",
+    )
 )
 """The `pcsx-` meta attributes that run no code. All others, including future ones, are protected.
 """

@@ -298,11 +298,9 @@ class MemberComponents:
         self.pacemaker_guard = add(PacemakerGuard(writer, own_report, member_port))
 
         add(Forecasts(state, own_report, job_ids, lambda: controller.at_rest))
-        probes = add(ReachProbes(state, own_report, job_ids))
+        add(ReachProbes(state, own_report, proposals, member_port, job_ids))
         self.readiness_checks = add(
-            ReadinessChecks(
-                state, local, own_report, job_ids, probes, cluster_key=lambda: rotation.keys[0]
-            )
+            ReadinessChecks(state, local, own_report, job_ids, cluster_key=lambda: rotation.keys[0])
         )
         self._observers = add(ServiceObservers(state, local, own_report, member_port, job_ids))
         add(SuspendedStorage(state, local, own_report))

@@ -1,79 +1,94 @@
 """Connects to the services at their virtual IPs, as their clients would.
 
-A node cannot see for itself that a firewall or a switch keeps its clients away. So it rates a
-service as tested only after another node has announced that it reached the service's virtual IP.
+A node cannot see for itself that a firewall or a router keeps its clients away, so all members
+probe each virtual IP and publish the result. `readiness/reachability.py` judges the results.
 
-From then on, the nodes keep probing, and publish their *verdicts*. If all of them fail, the holder
-of the virtual IP reports its health as critical. That moves nothing, as the cause may be anywhere.
+The leader writes the lasting evidence to the log. The holder of a virtual IP that has stopped
+answering reports its health as critical. That moves nothing, as the cause may be anywhere.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import field
-from typing import Final, NamedTuple
+from typing import Final
 
-from pcsx.common.health import AgentHealth, critical
+from pcsx.common.health import AgentHealth, critical, warning
 from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import CloseStream, Effect, OpenStream
-from pcsx.daemon.events import StreamOpened
+from pcsx.daemon.events import StreamClosed, StreamOpened
 from pcsx.daemon.owners import EventHandler
+from pcsx.daemon.ports import controller as dc
 from pcsx.daemon.ports.dialogue import StreamEvent
+from pcsx.daemon.ports.member import MemberPort
 from pcsx.daemon.ports.own_report import OwnReport
-from pcsx.daemon.ports.part import MemberPart, MessageHandler
+from pcsx.daemon.ports.part import CibApplied, MemberPart, MessageHandler, NewsHandler, StatusStored
+from pcsx.daemon.ports.proposals import Proposals
 from pcsx.daemon.readiness.service_runs import REACHED
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.messages import AttributesChanged, OperationFinished
 from pcsx.daemon.state.node_states import PENDING
-from pcsx.daemon.state.readiness_reports import REPORT_PREFIX
-from pcsx.readiness.start_checks import Endpoint
-from pcsx.services.catalog import DATABASE_AGENTS
+from pcsx.daemon.state.reach_reports import (
+    LEGACY_PREFIX,
+    RESULT_PREFIX,
+    ReachReports,
+    encode_legacy_result,
+    encode_result,
+    find_holder,
+)
+from pcsx.daemon.state.readiness_reports import READINESS
+from pcsx.readiness.endpoints import configured_addresses
+from pcsx.readiness.model import Endpoint
+from pcsx.readiness.reachability import (
+    ANY_PORT,
+    RETRY_S,
+    ReachRecord,
+    ReachResult,
+    ReachVerdict,
+    Silence,
+    is_success,
+    probed_ports,
+    rate_silence,
+)
+from pcsx.ring.feature_levels import REACH_RECORDS
 from pcsx.status.agent_health import FIELDS_PREFIX, PREFIX
 from pcsx.text.listing import listed
 from pcsx.values import Now
 
-RETRY_MS: Final = 2000
-ATTEMPTS_MAX: Final = 30
-"""A server may need a while after its start to open its ports."""
+RETRY_MS: Final = RETRY_S * 1000
 INTERVAL_MS: Final = 10_000
-MISSES_MAX: Final = 3
-MISSES_AFTER_START_MAX: Final = 15
-_VERDICT: Final = f"{REPORT_PREFIX}ports-"
+SETTLING_MS: Final = 20_000
+"""For how long after an operation a working address is still probed every `RETRY_MS`.
 
-
-class _Verdict(NamedTuple):
-    """One node's result for a virtual IP. The fields are the words of its attribute."""
-
-    holder: str = ""
-    endpoint: str = ""
-    closed_port: str = ""
-
-
-def _parse_verdict(text: str) -> _Verdict:
-    return _Verdict(*text.split()[:3])
-
-
-def _endpoint_key(endpoint: Endpoint) -> str:
-    return ",".join((endpoint.address, *map(str, endpoint.ports)))
-
-
-def _with_optional_ports(endpoint: Endpoint) -> Endpoint:
-    return endpoint._replace(ports=(*endpoint.ports, *endpoint.optional_ports), optional_ports=())
+The command that has caused the operation is watching the service meanwhile.
+"""
+_CHANGING_TASKS: Final = ("start", "migrate_from", "promote", "reload", "reload-agent")
 
 
 @dataclass(slots=True)
 class _Probe:
-    """The attempts to reach one virtual IP. The last one was aimed at the node *holder*."""
+    """The attempts to reach one virtual IP on the node *holder*, since *began_ms*."""
 
+    began_ms: int
     due_ms: int
-    attempts: int = 0
     holder: int = 0
-    streams: dict[int, int] = field(default_factory=dict)
-    """The connections of the last attempt that have not been accepted, with their ports."""
-    optional_streams: dict[int, int] = field(default_factory=dict)
-    """The same for the optional ports that no node has reached yet."""
+    misses: int = 0
     has_reached: bool = False
-    """Whether an attempt has succeeded since the last start."""
+    """Whether an attempt has succeeded."""
+    has_announced: bool = False
+    """Whether the holder knows that all its ports have answered."""
+
+    is_attempting: bool = False
+    streams: dict[int, int] = field(default_factory=dict)
+    """The connections of the current attempt that have not been accepted, with their ports."""
+    accepted_ports: set[int] = field(default_factory=set)
+    open_ports: set[int] = field(default_factory=set)
+    """The ports that have answered in the current attempt or in the one before."""
+
+
+def _health_attributes(id: str, health: AgentHealth) -> dict[str, str]:
+    line, fields = health.attribute_values()
+    return {PREFIX + id: line, FIELDS_PREFIX + id: fields}
 
 
 class ReachProbes(MemberPart):
@@ -83,180 +98,269 @@ class ReachProbes(MemberPart):
         self,
         cluster_state: ClusterState,
         own_report: OwnReport,
+        proposals: Proposals,
+        member_port: MemberPort,
         stream_ids: Callable[[EventHandler], Iterator[int]],
     ) -> None:
         self._cluster_state = cluster_state
         self._own_report = own_report
+        self._proposals = proposals
+        self._member_port = member_port
         self._stream_ids = stream_ids(self._on_stream)
-        self._endpoints: Mapping[str, Endpoint] = {}
-        self._probes: dict[str, _Probe] = {}
-        self._proven: set[str] = set()
-        """The keys of the endpoints that another node than their holder has reached.
 
-        Any other may have a wrongly guessed port, or be open only to its clients' network.
-        """
-        self._reported: set[str] = set()
+        self._reports: ReachReports | None = None
+        self._probes: dict[str, _Probe] = {}
+        self._known_ports: dict[str, set[int]] = {}
+        """The known ports of each address, in case that the log cannot store them."""
 
     @property
     def deadline_ms(self) -> int | None:
         """Return when the next attempt is due."""
         return min(probe.due_ms for probe in self._probes.values()) if self._probes else None
 
+    @property
+    def _endpoints(self) -> Mapping[str, Endpoint]:
+        return self._reports.endpoints if self._reports else {}
+
     def message_handlers(self) -> Mapping[type, MessageHandler]:
-        """Return the handlers of all nodes' operations and verdicts."""
+        """Return the handlers of all nodes' operations, reports and results."""
         return {OperationFinished: self._on_operation, AttributesChanged: self._on_attributes}
 
-    def use_endpoints(self, endpoints: Mapping[str, Endpoint], now: Now) -> None:
-        """Store the *endpoints* that the readiness checks have found, and probe the new ones."""
-        known = self._endpoints
-        self._endpoints = endpoints
-        self._probes = {id: probe for id, probe in self._probes.items() if id in endpoints}
-        self._probes |= {id: _Probe(now.ms) for id in endpoints if endpoints[id] != known.get(id)}
-        self._probes |= {id: _Probe(now.ms) for id in self._reported - endpoints.keys()}
+    def news_handlers(self) -> Mapping[type, NewsHandler]:
+        """Return the handlers of whatever may change the endpoints or their records."""
+        return {
+            StatusStored: self._read_endpoints,
+            CibApplied: self._delete_unused_records,
+            ReachRecord: self._on_record,
+        }
+
+    # --- what to probe ----------------------------------------------------------------------------
+
+    def _read_endpoints(self, _cause: object, now: Now) -> list[Effect]:
+        """Probe the endpoints that are new or have changed, and forget those that are gone."""
+        before = self._endpoints
+        self._reports = ReachReports(self._cluster_state)
+
+        for id, endpoint in self._endpoints.items():
+            if endpoint != before.get(id):
+                self._probes[id] = _Probe(now.ms, now.ms)
+
+        attributes: dict[str, str] = {}
+        for id in sorted(before.keys() - self._endpoints.keys()):
+            del self._probes[id]
+            attributes |= {RESULT_PREFIX + id: "", LEGACY_PREFIX + id: ""}
+            attributes |= _health_attributes(id, AgentHealth())
+        return self._own_report.send(attributes, now)
 
     def _on_operation(self, _sender: int, finished: OperationFinished, now: Now) -> list[Effect]:
         record = finished.record
-        if record.task in ("start", "migrate_from", "promote") and record.status != PENDING:
-            for id, endpoint in self._endpoints.items():
-                if record.resource.partition(":")[0] in endpoint.resources:
-                    self._probes[id] = _Probe(now.ms)
+        if record.status == PENDING or record.interval_ms:
+            return []
+
+        resource = record.resource.partition(":")[0]
+        for id, endpoint in self._endpoints.items():
+            if resource not in endpoint.resources:
+                continue
+            if record.task in _CHANGING_TASKS:
+                self._probes[id] = _Probe(now.ms, now.ms)
+            elif not self._probes[id].is_attempting:  # the service may have been found running
+                self._probes[id].due_ms = now.ms
         return []
 
-    def _on_attributes(self, sender: int, change: AttributesChanged, now: Now) -> list[Effect]:
-        for name, value in change.attributes:
-            if name.startswith(_VERDICT) and (id := name.removeprefix(_VERDICT)) in self._endpoints:
-                probe = self._probes.setdefault(id, _Probe(now.ms + INTERVAL_MS))
-                verdict = _parse_verdict(value)
-                if verdict.holder != str(sender):
-                    self._proven.add(verdict.endpoint)
-                if self._find_holder(id) == self._cluster_state.me:
-                    probe.due_ms = now.ms  # to update the health
-        return []
+    def _on_attributes(self, _sender: int, change: AttributesChanged, now: Now) -> list[Effect]:
+        effects: list[Effect] = []
+        for name, _ in change.attributes:
+            if name == READINESS:
+                effects += self._read_endpoints(change, now)
+            elif name.startswith((RESULT_PREFIX, LEGACY_PREFIX)):
+                id = name.removeprefix(RESULT_PREFIX).removeprefix(LEGACY_PREFIX)
+                if id in self._endpoints:
+                    effects += self._act_on_verdict(id, self._judge(id), now)
+        return effects
+
+    # --- probing ----------------------------------------------------------------------------------
 
     def tick(self, now: Now) -> list[Effect]:
         """Report on the earlier attempts, and make those that are due."""
         effects: list[Effect] = []
-        for id, probe in [pair for pair in self._probes.items() if pair[1].due_ms <= now.ms]:
-            if (holder := self._find_holder(id)) != probe.holder:
-                probe = self._probes[id] = _Probe(now.ms, holder=holder)
-            is_watched = self._is_watched(id, holder)
-            is_first_try = (
-                holder not in (0, self._cluster_state.me) and probe.attempts < ATTEMPTS_MAX
-            )
+        attributes: dict[str, str] = {}
+        for id in [id for id, probe in self._probes.items() if probe.due_ms <= now.ms]:
+            holder = find_holder(self._cluster_state, id)
+            if holder != self._probes[id].holder:
+                self._probes[id] = _Probe(now.ms, now.ms, holder)
 
-            misses_max = MISSES_MAX if probe.has_reached else MISSES_AFTER_START_MAX
-            is_closed = is_watched and probe.attempts >= misses_max
-            if is_closed or not (is_watched and probe.has_reached):
-                verdict = self._format_verdict(id, probe) if is_closed else ""
-                effects += self._report(id, {_VERDICT + id: verdict}, now)
-            effects += self._report_health(id, holder, now)
+            verdict = self._judge(id)
+            self._finish_attempt(id)
+            attributes |= self._result_attributes(id)
+            effects += self._act_on_verdict(id, verdict, now)
+            effects += self._begin_attempt(id, verdict, now)
+        return effects + self._own_report.send(attributes, now)
 
-            probe.due_ms = now.ms + (RETRY_MS if holder else INTERVAL_MS)
-            if holder and (is_watched or is_first_try):
-                effects += self._connect(self._find_endpoint(id), probe)
-            elif not is_watched:
-                del self._probes[id]
-                self._reported.discard(id)
-        return effects
+    def _finish_attempt(self, id: str) -> None:
+        probe = self._probes[id]
+        if probe.is_attempting:
+            probe.open_ports = set(probe.accepted_ports)
+            if not is_success(probe.open_ports, self._find_known_ports(id)):
+                probe.misses += 1
 
-    def _find_endpoint(self, id: str) -> Endpoint:
-        """Return the endpoint of *id*. Its optional ports are required once they are proven."""
-        complete = _with_optional_ports(self._endpoints[id])
-        return complete if _endpoint_key(complete) in self._proven else self._endpoints[id]
+        probe.is_attempting = False
+        probe.streams = {}
+        probe.accepted_ports = set()
 
-    def _connect(self, endpoint: Endpoint, probe: _Probe) -> list[Effect]:
-        probe.streams = {next(self._stream_ids): port for port in endpoint.ports}
-        # The holder's own connection passes no firewall, so it would prove nothing.
-        optional = () if probe.holder == self._cluster_state.me else endpoint.optional_ports
-        probe.optional_streams = {next(self._stream_ids): port for port in optional}
-        probe.attempts += 1
+    def _begin_attempt(self, id: str, verdict: ReachVerdict, now: Now) -> list[Effect]:
+        endpoint = self._endpoints[id]
+        probe = self._probes[id]
+
+        is_forbidden = endpoint.is_clients_only and probe.holder != self._cluster_state.me
+        if verdict.state == "idle" or is_forbidden:
+            # These are no misses, or a slow start of the next resource would use up the patience.
+            probe.misses = 0
+            probe.open_ports = set()
+            probe.due_ms = now.ms + INTERVAL_MS
+            return []
+
+        silence = rate_silence(endpoint, probe.misses, has_reached=probe.has_reached)
+        is_hopeless = silence is Silence.LONG and not self._find_known_ports(id)
+        probe.due_ms = now.ms + (INTERVAL_MS if is_hopeless else RETRY_MS)
+        probe.is_attempting = True
+        probe.streams = {next(self._stream_ids): port for port in probed_ports(endpoint)}
         return [
-            OpenStream(stream, endpoint.address, port, RETRY_MS, is_probe=True)
-            for stream, port in (probe.streams | probe.optional_streams).items()
+            OpenStream(stream, endpoint.address, port or self._own_port(), RETRY_MS, is_probe=True)
+            for stream, port in probe.streams.items()
         ]
 
-    def _find_holder(self, id: str) -> int:
-        """Return the only node that has the virtual IP *id*, or 0."""
-        nodes = self._cluster_state.node_table.nodes.items()
-        holders = [number for number, node in nodes if node.present and node.history.may_run(id)]
-        return holders[0] if len(holders) == 1 and id in self._endpoints else 0
+    def _own_port(self) -> int:
+        """Return the cluster's TCP port, which firewalls must let pass between the nodes."""
+        state = self._cluster_state
+        return state.config.node(state.me).addresses[0].port
 
-    def _read_verdicts(self, id: str) -> dict[int, _Verdict]:
-        return {
-            number: _parse_verdict(text)
-            for number, node in sorted(self._cluster_state.node_table.nodes.items())
-            if node.present and (text := node.attributes.get(_VERDICT + id))
-        }
+    def _on_stream(self, event: StreamEvent, now: Now) -> list[Effect]:
+        effects: list[Effect] = []
+        if isinstance(event, StreamOpened):
+            effects.append(CloseStream(event.stream))
 
-    def _is_watched(self, id: str, holder: int) -> bool:
-        """Return whether this node can expect an answer from the virtual IP *id*."""
-        if (endpoint := self._endpoints.get(id)) is None:
-            return False
-        verdicts = self._read_verdicts(id).items()  # those from before this node has joined
-        self._proven |= {v.endpoint for node, v in verdicts if v.holder != str(node)}
-        if _endpoint_key(self._find_endpoint(id)) in self._proven:
-            return True
-        if holder != self._cluster_state.me or len(endpoint.ports) > 1:
-            return False
-        records = map(
-            self._cluster_state.node_table.nodes[holder].history.newest, endpoint.resources
-        )
-        return any(record and record.agent in DATABASE_AGENTS for record in records)
+        for id, probe in self._probes.items():
+            port = probe.streams.pop(event.stream, None)
+            if port is None:
+                continue
 
-    def _format_verdict(self, id: str, probe: _Probe) -> str:
-        closed_port = min(probe.streams.values(), default="")
-        return f"{probe.holder} {_endpoint_key(self._find_endpoint(id))} {closed_port}".strip()
+            # A refusal also comes from the machine that has the address.
+            is_refused = isinstance(event, StreamClosed) and event.reason == "ECONNREFUSED"
+            has_answered = isinstance(event, StreamOpened) or (port == ANY_PORT and is_refused)
+            # If the address has moved in the meantime, it is unknown which node has answered.
+            if has_answered and find_holder(self._cluster_state, id) == probe.holder:
+                return effects + self._record_answer(id, port, now)
+        return effects
 
-    def _report(self, id: str, attributes: dict[str, str], now: Now) -> list[Effect]:
-        self._reported.add(id)
+    def _record_answer(self, id: str, port: int, now: Now) -> list[Effect]:
+        endpoint = self._endpoints[id]
+        probe = self._probes[id]
+        probe.accepted_ports.add(port)
+        probe.open_ports.add(port)
+
+        is_own = probe.holder == self._cluster_state.me
+        if not is_own:
+            self._known_ports.setdefault(endpoint.address, set()).add(port)
+        if not is_success(probe.accepted_ports, self._find_known_ports(id)):
+            return []
+
+        probe.misses = 0
+        probe.has_reached = True
+        if now.ms >= probe.began_ms + SETTLING_MS:
+            probe.due_ms = now.ms + INTERVAL_MS
+
+        attributes = self._result_attributes(id)
+        has_all_ports = bool(endpoint.ports) and probe.accepted_ports.issuperset(endpoint.ports)
+        if has_all_ports and not (is_own or probe.has_announced):
+            probe.has_announced = True
+            attributes[REACHED] = f"{id} {probe.holder} {now.ms}"
         return self._own_report.send(attributes, now)
 
-    def _report_health(self, id: str, holder: int, now: Now) -> list[Effect]:
-        health = self._judge(id) if holder == self._cluster_state.me else AgentHealth()
-        line, fields = health.attribute_values()
-        return self._report(id, {PREFIX + id: line, FIELDS_PREFIX + id: fields}, now)
+    def _find_known_ports(self, id: str) -> tuple[int, ...]:
+        endpoint = self._endpoints[id]
+        known = self._known_ports.get(endpoint.address, ())
+        return tuple(port for port in probed_ports(endpoint) if port in known)
 
-    def _judge(self, id: str) -> AgentHealth:
-        """Return the health of the virtual IP *id* on this node."""
+    def _result_attributes(self, id: str) -> dict[str, str]:
         state = self._cluster_state
         endpoint = self._endpoints[id]
-        if not all(map(state.node_table.nodes[state.me].history.is_running, endpoint.resources)):
-            return AgentHealth()  # the status already has a better reason
-        verdicts = {n: v for n, v in self._read_verdicts(id).items() if v.holder == str(state.me)}
-        # The holder's own connection passes no firewall, so it counts only if there is no other.
-        verdicts = {n: v for n, v in verdicts.items() if n != state.me} or verdicts
-        ports = [verdict.closed_port for verdict in verdicts.values()]
-        if not (ports and all(ports)):
-            return AgentHealth()
-        nodes = listed([state.name_of(node) for node in verdicts])
+        probe = self._probes[id]
+        result = ReachResult(
+            probe.holder,
+            endpoint.address,
+            tuple(sorted(probe.open_ports)),
+            rate_silence(endpoint, probe.misses, has_reached=probe.has_reached),
+            probe.has_reached,
+            self._find_known_ports(id),
+        )
+
+        has_legacy_readers = state.config.level < REACH_RECORDS and probe.holder != state.me
+        return {
+            RESULT_PREFIX + id: encode_result(result),
+            LEGACY_PREFIX + id: encode_legacy_result(result, endpoint)
+            if has_legacy_readers
+            else "",
+        }
+
+    # --- acting on the verdict --------------------------------------------------------------------
+
+    def _judge(self, id: str) -> ReachVerdict:
+        assert self._reports is not None
+        verdict = self._reports.judge(id)
+        known = self._known_ports.setdefault(verdict.record.address, set())
+        known.update(verdict.record.known_ports)
+        return verdict
+
+    def _act_on_verdict(self, id: str, verdict: ReachVerdict, now: Now) -> list[Effect]:
+        health = AgentHealth()
+        if verdict.is_outage and find_holder(self._cluster_state, id) == self._cluster_state.me:
+            health = self._describe_outage(verdict)
+
+        effects = self._own_report.send(_health_attributes(id, health), now)
+        return effects + self._store(verdict.record, now)
+
+    def _describe_outage(self, verdict: ReachVerdict) -> AgentHealth:
+        address = verdict.record.address
+        nodes = listed([self._cluster_state.name_of(node) for node in verdict.tried_from])
+        if verdict.closed_port == ANY_PORT:  # a firewall may still admit the service's own traffic
+            return warning(
+                f"{address} does not answer on port {self._own_port()}, tried from {nodes}",
+                "check the firewall and the route to this address",
+            )
         return critical(
-            f"{endpoint.address} does not answer on port {ports[0]}, tried from {nodes}",
+            f"{address} does not answer on port {verdict.closed_port}, tried from {nodes}",
             "check the firewall and the addresses that the server listens on",
         )
 
-    def _on_stream(self, event: StreamEvent, now: Now) -> list[Effect]:
-        if not isinstance(event, StreamOpened):
+    def _store(self, record: ReachRecord, now: Now) -> list[Effect]:
+        """Propose *record* if this node leads, and the log has another."""
+        state = self._cluster_state
+        if not state.leading or state.config.level < REACH_RECORDS:
             return []
-        effects: list[Effect] = [CloseStream(event.stream)]
 
-        for id, probe in list(self._probes.items()):
-            is_optional = probe.optional_streams.pop(event.stream, None) is not None
-            if not is_optional and probe.streams.pop(event.stream, None) is None:
-                continue
-            # If the address has moved in the meantime, it is unknown which node has answered.
-            if probe.streams or self._find_holder(id) != probe.holder:
-                continue
+        stored = state.ledger.reach_records.get(record.address)
+        has_evidence = stored is not None or record.known_ports or record.failed_nodes
+        # An outdated report may still list an address whose record has just been deleted.
+        is_configured = record.address in configured_addresses(state.ledger.replica.cib)
+        if record == stored or not (has_evidence and is_configured):
+            return []
+        return self._proposals.propose(record, now, awaited=False)
 
-            is_own = probe.holder == self._cluster_state.me
-            if self._endpoints[id].optional_ports and not (is_own or probe.optional_streams):
-                self._proven.add(_endpoint_key(_with_optional_ports(self._endpoints[id])))
+    def _delete_unused_records(self, _news: CibApplied, now: Now) -> list[Effect]:
+        state = self._cluster_state
+        if not (self._known_ports or state.ledger.reach_records):
+            return []
 
-            attributes = {_VERDICT + id: "" if is_own else self._format_verdict(id, probe)}
-            if not (is_own or probe.has_reached):
-                attributes[REACHED] = f"{id} {probe.holder} {now.ms}"
+        addresses = configured_addresses(state.ledger.replica.cib)
+        for address in self._known_ports.keys() - addresses:
+            del self._known_ports[address]
 
-            probe.attempts = 0
-            probe.has_reached = True
-            probe.due_ms = now.ms + INTERVAL_MS
-            effects += self._report(id, attributes, now)
+        effects: list[Effect] = []
+        if state.leading:
+            for address in sorted(state.ledger.reach_records.keys() - addresses):
+                effects += self._proposals.propose(ReachRecord(address), now, awaited=False)
         return effects
+
+    def _on_record(self, record: ReachRecord, now: Now) -> list[Effect]:
+        why = f"the reachability of {record.address} changed"
+        return self._member_port.control(dc.ReplanNeeded(why, paced=True), now)

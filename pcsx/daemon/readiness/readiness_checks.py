@@ -24,7 +24,6 @@ from pcsx.daemon.owners import EventHandler
 from pcsx.daemon.ports.member import ReplyCallback
 from pcsx.daemon.ports.own_report import OwnReport
 from pcsx.daemon.ports.part import CibApplied, MemberPart, MessageHandler, NewsHandler, StatusStored
-from pcsx.daemon.readiness.reach_probes import ReachProbes
 from pcsx.daemon.readiness.service_runs import ServiceRuns
 from pcsx.daemon.readiness.start_recovery import StartRecovery
 from pcsx.daemon.state.cluster_state import ClusterState
@@ -68,11 +67,9 @@ class ReadinessChecks(MemberPart):
         local: LocalNode,
         own_report: OwnReport,
         job_ids: Callable[[EventHandler], Iterator[int]],
-        probes: ReachProbes,
         cluster_key: Callable[[], bytes],
     ) -> None:
         self._cluster_key = cluster_key
-        self._probes = probes
         self._cluster_state = cluster_state
         self._local = local
         self._own_report = own_report
@@ -302,7 +299,6 @@ class ReadinessChecks(MemberPart):
             report = empty_report(fault=str(result))
         else:
             report, self._check_cache = result
-            self._probes.use_endpoints(self._check_cache.endpoints, now)
 
         # A start or stop during the round can cause a false failure, such as a port that is in use.
         # Retry once before reporting it.

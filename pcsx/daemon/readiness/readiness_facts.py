@@ -16,6 +16,7 @@ from pcsx.daemon.fencing.known_devices import KnownDevices
 from pcsx.daemon.readiness.fencing_facts import fencing_facts
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.extra_copies import extra_copies_of
+from pcsx.daemon.state.reach_reports import reachability_of
 from pcsx.daemon.state.readiness_reports import (
     NO_VOTE,
     forecast_of,
@@ -85,6 +86,7 @@ def readiness_facts(
         "has_services": _has_services(cib),
         "lacks_fence_device": cluster_state.fencing and not can_fence,
         "held": sorted({hold["resource"] for hold in held_resources_of(cluster_state)}),
+        "reachability": reachability_of(cluster_state),
     }
 
 

@@ -14,7 +14,7 @@ from pcsx.cib.changes.replica import propose
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import nodes, read
 from pcsx.cib.edit.procedures import LOCKS
-from pcsx.cib.resources.health_checks import CHECKER, CHECKER_AGENT
+from pcsx.cib.resources.health_checks import CHECKER_AGENT
 from pcsx.cib.sections import with_configuration
 from pcsx.cib.security.access import Rights, has_write_permission, readable
 from pcsx.cib.security.change_rights import forbidden_places
@@ -23,7 +23,6 @@ from pcsx.daemon.changes.unconfirmed_changes import stopped_by_failures
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.pe.simulation.whatif import without_histories
 from pcsx.protocol import CheckReadiness, Cleanup, LockAcquire, Request, RunAgent, RunMonitors
-from pcsx.readiness.endpoints import client_ports
 
 ROLLBACK_TIME: Final = timedelta(minutes=10)
 """How long after its last commit a command may still be rolling back."""
@@ -57,14 +56,6 @@ def as_safeguard(
             return request
         case RunAgent(agent) if agent in _RECIPE_AGENTS and _may_run_commands(cib, subject):
             return request
-        case RunAgent():
-            # Any other check could run a command as root, or scan the network.
-            for port in client_ports(visible, wall):
-                probe = RunAgent(
-                    ":".join(CHECKER_AGENT), "try", CHECKER, (("check", port.check.text),)
-                )
-                if replace(request, node="", timeout_ms=probe.timeout_ms) == probe:
-                    return replace(probe, node=request.node)
         case Cleanup(id, node) if request == Cleanup(id, node, strict=True) and id in visible_ids:
             return request if id in _stranded_by(subject, state, wall) else None
         case CheckReadiness(_, text, ids) if text and (ids or _may_run_commands(cib, subject)):

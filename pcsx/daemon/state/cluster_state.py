@@ -76,6 +76,7 @@ from pcsx.daemon.state.replicas import replica_attributes, with_attributes
 from pcsx.daemon.state.ring_nodes import with_ring_nodes
 from pcsx.daemon.state.solo_status import SoloStatus
 from pcsx.readiness.known_faults import KnownFaults, with_known_faults
+from pcsx.readiness.reachability import unreachable_by_node
 from pcsx.ring.config import Address, RingConfig
 from pcsx.ring.feature_levels import KEPT_COPIES, WATCHDOG_PLACEMENT
 from pcsx.ring.port import PeerReach, Quorum, View
@@ -499,6 +500,7 @@ class ClusterState:
             cut_off = set()
         replicas = self.replica_attributes()
         copies = self._copy_attributes()
+        unreachable = unreachable_by_node(self.ledger.reach_records.values())
 
         for node in self.config.nodes:
             state = self.node_table.state(
@@ -518,7 +520,7 @@ class ClusterState:
                     }
                 state = without_connections(state, bundles, connections)
                 state = self._without_duplicable(state, node.id)
-                state = with_known_faults(state, self.known_faults)
+                state = with_known_faults(state, self.known_faults, unreachable.get(node.id, ()))
                 state = with_attributes(state, replicas.get(state.id, {}) | copies.get(node.id, {}))
                 states.append(left_alone(state) if is_held else state)
 

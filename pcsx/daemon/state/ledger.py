@@ -51,7 +51,9 @@ from pcsx.daemon.state.tokens import (
     TokenUsed,
     TrustFact,
 )
+from pcsx.readiness.reachability import ReachRecord
 from pcsx.ring.codec import Codec
+from pcsx.text import typed_json
 
 HISTORY_MAX: Final = 500
 CHANGES_MAX: Final = 1000
@@ -250,6 +252,7 @@ Fact = (
     | IncidentComposed
     | IncidentDelivered
     | ClaimsChanged
+    | ReachRecord
 )
 
 _CODEC: Final[Codec[Fact]] = Codec(
@@ -287,6 +290,8 @@ _CODEC: Final[Codec[Fact]] = Codec(
         83: UnprovenChecks,
         # From level 6 on:
         95: ClaimsChanged,
+        # From level 7 on:
+        104: ReachRecord,
     },
 )
 
@@ -396,6 +401,8 @@ class Ledger:
         """The last failure for which each node was fenced as a broken standby."""
         self.unproven_checks: set[str] = set()
         """The keys of the health checks that have not passed since they were added or changed."""
+        self.reach_records: dict[str, ReachRecord] = {}
+        """The evidence about each virtual IP, by its address."""
 
         self.event_history = EventHistory()
         """The event history, which `pcsx history` shows. `history` holds the CIB's changes."""
@@ -444,6 +451,10 @@ class Ledger:
                 self.standby_failures[node] = fact
             case UnprovenChecks(new_keys, dropped):
                 self.unproven_checks = self.unproven_checks.union(new_keys).difference(dropped)
+            case ReachRecord(address, resource=""):
+                self.reach_records.pop(address, None)
+            case ReachRecord(address):
+                self.reach_records[address] = fact
             case HistoryWritten():
                 added = self.event_history.apply(fact)
                 self.incidents.add(added if fact.is_reported else ())
@@ -601,6 +612,9 @@ class Ledger:
             plain["standby_failures"] = [astuple(failure) for _, failure in failures]
         if self.unproven_checks:
             plain["unproven_checks"] = sorted(self.unproven_checks)
+        if self.reach_records:
+            records = sorted(self.reach_records.items())
+            plain["reach_records"] = [astuple(record) for _, record in records]
         if claims := sorted(self.claims, key=lambda claim: claim.key):
             plain["claims"] = claims
         if self.event_history.count:
@@ -649,6 +663,8 @@ class Ledger:
         ledger.failure_fencings = FailureFencings(plain.get("failure_fencings", ()))
         ledger.standby_failures = restore_failures(plain.get("standby_failures", ()))
         ledger.unproven_checks = set(plain.get("unproven_checks", ()))
+        records = typed_json.decode(list[ReachRecord], plain.get("reach_records", []))
+        ledger.reach_records = {record.address: record for record in records}
         ledger.claims = OwnershipRecord(Claim(*row) for row in plain.get("claims", ()))
         if "story" in plain:
             ledger.event_history = EventHistory.from_json(plain["story"])

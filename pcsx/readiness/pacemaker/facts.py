@@ -201,6 +201,7 @@ class _Analysis:
             has_services=True,
             lacks_fence_device=False,
             held=[],
+            reachability={},
         )
 
     def find_split_problem(self) -> Problem | None:

@@ -47,7 +47,7 @@ from pcsx.shell.core.run import Run
 from pcsx.shell.editing.session import Session
 from pcsx.shell.nodes.checks import try_on_node
 from pcsx.shell.procedures.blockers import Blocker
-from pcsx.shell.procedures.clients import probe_from_other_nodes
+from pcsx.shell.procedures.clients import describe_silence, read_reachability
 from pcsx.shell.procedures.session import ProcedureSession, require
 from pcsx.shell.sources.live import LiveSource
 from pcsx.status.model import Status, StatusPrimitive, leaves
@@ -376,15 +376,18 @@ class DatabaseAdoption:
             if not is_serving or rsc.get("health_severity") == "critical":
                 return Blocker(f"the primary does not serve ({rsc.get('health', 'no report')})")
 
+        # --force skips the other nodes, which may have no route to the clients' network.
+        if not self._run.force:
+            addresses, is_current = read_reachability(self._run, self._ids)
+            if not is_current:
+                return Blocker("the nodes have not checked the new resources yet")
+            for reach in addresses.values():
+                if reach["state"] not in ("reached", "unprobed"):
+                    return describe_silence(reach)
+
         address = f"{self._values['host']}:{self._values['port']}"
         check = Check(f"tcp://{address}", options=(("timeout", "2s"),))
-
-        # Try from the other nodes, or else from the primary's. --force skips the others, for nodes
-        # that have no route to the clients' network.
-        result = None
-        if not self._run.force:
-            result = probe_from_other_nodes(self._session, check, [self._node])
-        result = result or try_on_node(self._run, ConfiguredCheck("", "", check), self._node)
+        result = try_on_node(self._run, ConfiguredCheck("", "", check), self._node)
         if result.holds:
             return None
         return Blocker(f"{address} is unreachable from {result.node} ({result.answer})")

@@ -15,12 +15,14 @@ from pcsx.common.health import STABLE_S
 from pcsx.errors import Failed, PcsxError, TimedOut
 from pcsx.pe.model import Clone, Primitive, Role
 from pcsx.protocol import GetStatus, WaitIdle
+from pcsx.services.catalog import ADDRESS_AGENTS
 from pcsx.shell.agents.last_output import output_of_failed
 from pcsx.shell.change.waiting import wait_for_wanted, wait_only_for_affected
 from pcsx.shell.context import WAIT_S
 from pcsx.shell.core.run import Run
 from pcsx.shell.nodes.checks import try_checks
 from pcsx.shell.output.running import read_now
+from pcsx.shell.procedures.clients import find_unreached
 from pcsx.shell.sources.live import LiveSource, fail_counts
 
 POLL_INTERVAL_S: Final = 0.5
@@ -76,6 +78,14 @@ class ComingUp:
             unit_of_resource(rsc.agent, rsc.id) for rsc in self._instances
         ):
             self._require_stable()
+        self._warn_if_unreached()
+
+    def _warn_if_unreached(self) -> None:
+        """Report a virtual IP that only its own node can reach, as on most rented machines."""
+        if any(rsc.agent[2] in ADDRESS_AGENTS for rsc in self._instances):
+            ids = {rsc.base_id for rsc in self._instances}
+            remaining_s = self._started_at_s + self._wait_s - time.monotonic()
+            self._run.judge(find_unreached(self._run, ids, remaining_s))
 
     def _require_stable(self) -> None:
         """Keep watching, because a unit's start succeeds before its program has done anything."""

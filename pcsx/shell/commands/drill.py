@@ -72,6 +72,7 @@ def drill(run: Run, words: list[str]) -> None:
             plan = _plan(session, words)
             _show_plan(run, plan, result)
             has_local_data = _warn_of_local_data(session, plan, result)
+            work.require_reached(plan)
             _confirm(run)
             work.carry_out(plan)
 

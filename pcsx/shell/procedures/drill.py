@@ -19,15 +19,16 @@ from pcsx.cib.edit.procedures import with_drill_scores, without_drill_scores
 from pcsx.cib.resources.health_checks import Check
 from pcsx.common.health import STABLE_S
 from pcsx.errors import Failed, PcsxError, TimedOut
+from pcsx.readiness.reach_ratings import never_reached_problem
 from pcsx.shell.change.temporary import RETRY_TIMEOUT_S, retry
 from pcsx.shell.core.run import Run
+from pcsx.shell.output.running import primitive_ids
 from pcsx.shell.procedures import blockers
 from pcsx.shell.procedures.blockers import Blocker, ProcedureStatus
-from pcsx.shell.procedures.clients import probe_from_other_nodes
+from pcsx.shell.procedures.clients import VERDICT_S, await_verdicts, describe_silence
 from pcsx.shell.procedures.drill_plan import (
     FENCE,
     MOVE,
-    RETURN,
     DrillPlan,
     DrillStep,
     Places,
@@ -90,23 +91,48 @@ class Drill:
                 raise Failed(holder, "pcsx lock list") from None
             raise
 
-    def require_failover_ready(self, limit_s: float = 0) -> None:
+    def require_failover_ready(self, limit_s: float = 0, *, fences: bool = False) -> None:
         """Raise `Failed` unless the cluster is ready for a failover within *limit_s*.
 
-        If readiness is still being computed, wait for that first.
+        If readiness is still being computed, wait for that first. A standby on which a virtual IP
+        was unreachable matters only if the next step *fences*, because a move is how to retest it.
         """
 
         def find_unknown_readiness() -> Blocker | None:
-            status = self._session.status()
+            status = self._session.status(retests_reach=not fences)
             return _find_blocker(status) if status["reserve"]["state"] == "unknown" else None
 
         require(find_unknown_readiness, RETRY_TIMEOUT_S)
-        require(lambda: _find_blocker(self._session.status()), limit_s)
+        require(lambda: _find_blocker(self._session.status(retests_reach=not fences)), limit_s)
+
+    def require_reached(self, plan: DrillPlan) -> None:
+        """Raise `Failed` if a service of *plan* does not answer even before it is moved."""
+        cib = self._session.cib()
+        services = {id for step in plan.steps for id in step.services}
+        members = {member for id in services for member in primitive_ids(cib, id)}
+
+        for id, reach in await_verdicts(self._session.run, members, self._limit_s).items():
+            if reach["state"] in ("idle", "reached"):
+                continue
+
+            what = f"whether clients can reach {id}"
+            if reach["state"] == "unprobed":
+                self._session.warn_unchecked(what, "no other node may probe it")
+            elif not reach["port"]:  # a firewall may admit nothing but the service's own traffic
+                self._session.warn_unchecked(what, describe_silence(reach).why)
+            elif reach["was_reached"]:
+                raise Failed(*describe_silence(reach))
+            else:
+                problem = never_reached_problem(id, reach)
+                raise Failed(
+                    f"the drill would prove nothing, because {describe_silence(reach).why}",
+                    f"{problem['text']}\n{problem['next']}",
+                )
 
     def carry_out(self, plan: DrillPlan) -> None:
         """Run each step and move the services home again. Raise the first failure."""
         for step in plan.steps:
-            self.require_failover_ready()
+            self.require_failover_ready(fences=step.action == FENCE)
             retry(self._take_lock)
             self._require_homes(plan)
             require(partial(self._find_slot_loss, step))
@@ -239,12 +265,12 @@ class Drill:
 
             # Once the service works on its node, waiting longer would only prolong the outage.
             probe_ms = max((meter.check.timeout_ms for meter in meters.values()), default=0)
-            reach_s = SHORT_WAIT_S + probe_ms / 1000
+            reach_s = max(SHORT_WAIT_S + probe_ms / 1000, VERDICT_S)
             checks = required_checks(cib, watch.scope.resources)
             is_checked = any(not entry.check.is_of_network for entry in checks)
             watch.require_serving(remaining_s(), reach_s if is_checked else RETRY_TIMEOUT_S)
             reach_s = min(reach_s, remaining_s())
-            require(lambda: self._find_unreachable(step, meters, settled_s), reach_s)
+            require(lambda: _find_silent_meter(meters, settled_s), reach_s)
             watch.require_stable(
                 remaining_s(), SOAK_S if is_checked and step.action == MOVE else STABLE_S
             )
@@ -280,21 +306,13 @@ class Drill:
                 targets = {*places.get(id, ())} - {*sources.get(id, ())}
                 self.results |= {(id, node): has_passed for node in targets}
 
-    def _find_unreachable(
-        self, step: DrillStep, meters: dict[str, OutageMeter], since_s: float
-    ) -> Blocker | None:
-        """Return a service that has not responded over the network since *since_s*."""
-        for id, meter in meters.items():
-            text = f"{id} is not responding at {meter.check.label}"
-            if meter.last_success_s < since_s:
-                return Blocker(f"{text}: {meter.last_error}")
-            # A probe of this node's own address passes even if its firewall blocks all clients.
-            me = self._session.me
-            is_local = step.action != RETURN and self._session.places().get(id) == (me,)
-            result = probe_from_other_nodes(self._session, meter.check, [me]) if is_local else None
-            if result and not result.holds:
-                return Blocker(f"{text} from {result.node}: {result.answer}")
-        return None
+
+def _find_silent_meter(meters: dict[str, OutageMeter], since_s: float) -> Blocker | None:
+    """Return a service whose downtime is still being counted at *since_s*."""
+    for id, meter in meters.items():
+        if meter.last_success_s < since_s:
+            return Blocker(f"{id} is not responding at {meter.check.label}: {meter.last_error}")
+    return None
 
 
 def _find_blocker(status: ProcedureStatus) -> Blocker | None:

@@ -64,7 +64,7 @@ class ServiceWatch:
         added = find_scope(before, new or before, named, run.wanted.empty_nodes, datetime.now(UTC))
         self.scope = added._replace(resources=added.resources | self.scope.resources)
         limit_waits(run.source, lambda: self.scope)
-        self._access.record_ports(self.scope.resources)
+        self._access.record(self.scope.resources)
 
     def require_working(self, limit_s: float, stable_s: float = STABLE_S) -> None:
         """Raise an error unless the services come up within *limit_s*, and stay up."""
@@ -84,7 +84,7 @@ class ServiceWatch:
         self._await(self.find_missing, min(patience_s, limit_s))
 
     def require_serving(self, limit_s: float, reach_s: float = RETRY_TIMEOUT_S) -> None:
-        """Wait for the health checks, and then at most *reach_s* for the virtual IPs."""
+        """Wait for the health checks, and then *reach_s* for virtual IPs that move at once."""
         until_s = time.monotonic() + limit_s
         ids = self.scope.resources
         checks = (entry.check for entry in required_checks(self.session.cib(), ids))
@@ -92,7 +92,7 @@ class ServiceWatch:
         for find, patience_s in (
             (partial(self._find_failing_check, ids), SHORT_WAIT_S + grace_ms / 1000),
             (lambda: self.find_missing() or self._find_critical(), RETRY_TIMEOUT_S),
-            (partial(self._access.find_blocked, ids), reach_s),
+            (partial(self._access.find_blocked, ids), self._access.patience_s(reach_s)),
         ):
             self._await(find, min(patience_s, until_s - time.monotonic()))
 

@@ -5,6 +5,7 @@ Every request is retried, so an election or a restart of the daemon only delays 
 
 from __future__ import annotations
 
+import json
 import time
 from collections.abc import Callable
 from datetime import UTC, datetime
@@ -13,6 +14,7 @@ from typing import Final
 from pcsx.cib.document import Cib
 from pcsx.errors import Failed, Finding
 from pcsx.protocol import GetStatus
+from pcsx.readiness.decoding import decode_facts
 from pcsx.shell.change.temporary import POLL_INTERVAL_S, commit_step, retry
 from pcsx.shell.core.run import Run
 from pcsx.shell.procedures.blockers import Blocker, ProcedureStatus, expendable_resources
@@ -36,9 +38,17 @@ class ProcedureSession:
         if is_procedure and not run.flag("dry-run"):
             run.source.hold_changes()
 
-    def status(self) -> ProcedureStatus:
-        """Return the cluster status as this node currently sees it."""
+    def status(self, *, retests_reach: bool = False) -> ProcedureStatus:
+        """Return the cluster status as this node currently sees it.
+
+        A command that *retests_reach* ignores where a virtual IP was unreachable before.
+        """
         live = retry(lambda: self.run.source.call(GetStatus()))
+        if retests_reach and (facts := decode_facts(live.get("reserve_facts"))):
+            for reach in facts["reachability"].values():
+                reach["failed_on"] = []
+            live["reserve_facts"] = json.loads(json.dumps(facts))
+
         value, work = status_object(Cib.from_bytes(live["cib"].encode()), live, datetime.now(UTC))
         return {**value, "expendable": expendable_resources(work)}
 

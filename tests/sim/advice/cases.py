@@ -12,7 +12,7 @@ from pcsx.cib.edit.procedures import FAILED, RUNNING, TURN
 from pcsx.common import problem_kinds as kinds
 from pcsx.daemon import events
 from pcsx.protocol import ClusterForceNew, SearchCopies, TicketSet
-from tests.sim import agents
+from tests.sim import agents, reachability
 from tests.sim.advice.site import SERVICE, Site
 from tests.sim.commands.beside_pacemaker_support import run_pacemaker
 from tests.sim.configurations import CLONE, POWER
@@ -434,6 +434,15 @@ def guest_too_large_for_other_hosts(site):
     cluster = site.start(resources=guest("db", mib=4096).replace('"1h"', '"5s"') + POWER)
     cluster.edit(lambda tree: set_memory(tree, {"n1": 1024, "n2": 1024, "n3": 8192}))
     site.must("node standby n3")
+
+
+@provokes(kinds.NEVER_REACHED)
+def port_for_clients_only(site):
+    class Unrouted(reachability.Network):
+        unrouted = frozenset({"n1", "n2", "n3"})
+
+    site.start(resources=reachability.GROUP + SERVICE + POWER, world=Unrouted)
+    site.cluster.run(10_000)
 
 
 @provokes(kinds.LOCAL_DATA)

@@ -25,6 +25,8 @@ NOT_CONFIGURED = 6
 class Site:
     """Three nodes. web is running on `home`, and commands run on the second of the `others`."""
 
+    world = Cluster
+
     def __init__(self, typed, monkeypatch, resources: str = RESOURCES) -> None:
         self._typed = typed
         self._monkeypatch = monkeypatch
@@ -46,7 +48,7 @@ class Site:
             return Exit(code=code) if code else real(machine, invocation)
 
         monkeypatch.setattr(Machine, "run_agent", run_agent)
-        self.cluster = cluster = Cluster(1, 3, resources=resources)
+        self.cluster = cluster = self.world(1, 3, resources=resources)
         cluster.boot()
         cluster.until(lambda: bool(cluster.active("web")) and cluster.at_rest(), 40_000)
         (self.home,) = cluster.active("web")

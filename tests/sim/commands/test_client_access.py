@@ -8,10 +8,10 @@ from contextlib import nullcontext
 import pytest
 
 from pcsx.cib.state.transient import PRIVATE
-from pcsx.shell.nodes.checks import CheckResult
-from pcsx.shell.procedures import clients, health, machine, rolling, rolling_plan
+from pcsx.shell.procedures import health, machine, rolling, rolling_plan
 from tests.sim.commands.client_access_support import WEBSITE
 from tests.sim.commands.rollback_support import DATABASE, RESOURCES, Site
+from tests.sim.reachability import Network
 
 slow = pytest.mark.slow
 
@@ -23,20 +23,18 @@ MONITORED = DATABASE.replace(
 
 
 class Website(Site):
-    """A web server on port 80, which other nodes cannot reach on the `firewalled` nodes."""
+    """A web server on port 80, in a network that the test can break."""
+
+    world = Network
 
     def __init__(self, typed, monkeypatch) -> None:
+        monkeypatch.setattr(Network, "listeners", (("0.0.0.0", 80),))
         super().__init__(typed, monkeypatch, WEBSITE)
-        self.firewalled: set[str] = set()
-        self.can_probe = True
-        monkeypatch.setattr(clients, "try_on_node", self._probe)
+        self.cluster.run(3000)
         monkeypatch.setattr(health.ServiceWatch.require_serving, "__defaults__", (2,))
 
-    def _probe(self, _run, entry, node: str) -> CheckResult:
-        hosts = set(self.cluster.active("web"))
-        is_open = node in hosts or bool(hosts - self.firewalled)
-        holds = is_open and entry.check.target == "tcp://192.0.2.9:80"
-        return CheckResult("", "", node, holds if self.can_probe else None, "timed out")
+    def firewall(self, *nodes: str) -> None:
+        self.cluster.blocked = frozenset((node, 80) for node in nodes)
 
 
 @pytest.fixture
@@ -53,18 +51,19 @@ def site(typed, monkeypatch) -> Website:
     ],
 )
 def test_service_returns_if_a_firewall_hides_it(site, line):
-    site.firewalled = set(site.others)
+    site.firewall(*site.others)
     assert "192.0.2.9:80" in site.require_rollback(line)["error"]["message"]
     assert site.cluster.active("web") == [site.home]
 
 
 @slow
-@pytest.mark.parametrize("case", ["open", "always blocked", "no probe"])
-def test_drain_succeeds_unless_access_is_known_to_be_lost(site, case):
-    site.firewalled = set() if case == "open" else {site.home, *site.others}
-    site.can_probe = case != "no probe"
+@pytest.mark.parametrize("is_blocked", [False, True])
+def test_drain_succeeds_unless_access_is_known_to_be_lost(site, is_blocked):
+    if is_blocked:
+        site.firewall(site.home, *site.others)
+        site.cluster.run(20_000)
     ran = site.run("node drain {home}")
-    assert ran.status == 0 and ("reach site could not be verified" in ran.err) != site.can_probe
+    assert ran.status == 0 and ("reach vip could not be verified" in ran.err) == is_blocked
     assert site.cluster.active("web")[0] in site.others
 
 
@@ -80,7 +79,7 @@ def test_address_that_is_given_up_on_purpose_is_not_required(site, line):
 @pytest.mark.parametrize("is_canary", [False, True])
 def test_rolling_update_stops_if_a_firewall_hides_the_service(typed, site, monkeypatch, is_canary):
     updated = site.others[0] if is_canary else site.home
-    site.firewalled = set(site.others)
+    site.firewall(*site.others)
     monkeypatch.setattr(machine, "update_lock", lambda waits: nullcontext())
     monkeypatch.setattr(machine, "resume_at_boot", lambda wanted: None)
     monkeypatch.setattr(machine, "run_command", lambda *_, **__: None)

@@ -10,8 +10,7 @@ import pytest
 from pcsx.cib.resources.health_checks import Check
 from pcsx.errors import Failed
 from pcsx.shell.core.run import Run
-from pcsx.shell.nodes.checks import CheckResult
-from pcsx.shell.procedures import clients, drill
+from pcsx.shell.procedures import drill
 from pcsx.shell.procedures.drill_plan import MOVE, DrillStep
 from pcsx.shell.procedures.session import ProcedureSession
 from tests.sim.reporting.event_history_support import started
@@ -33,22 +32,15 @@ class Meter:
         return 0
 
 
-def move(typed, monkeypatch, *, is_on_target: bool, is_blocked: bool, wait: str = ""):
+def move(typed, monkeypatch, *, is_blocked: bool, wait: str = ""):
     """Run one step of a drill, and return its error and its duration in seconds."""
     cluster, home = started(action="off", on_dc=False)
     target = home % 3 + 1
     check = Check("tcp://192.0.2.9:80", options=(("timeout", "2s"),))
     monkeypatch.setattr(drill, "find_downtime_check", lambda *_: check)
     monkeypatch.setattr(drill, "OutageMeter", Meter)
-    monkeypatch.setattr(Meter, "last_success_s", -inf if is_blocked and not is_on_target else inf)
-    monkeypatch.setattr(
-        clients,
-        "try_on_node",
-        lambda _run, _entry, node: CheckResult(
-            "web", "", node, node == f"n{target}" or not is_blocked, "timed out"
-        ),
-    )
-    with typed.connected(cluster, target if is_on_target else home):
+    monkeypatch.setattr(Meter, "last_success_s", -inf if is_blocked else inf)
+    with typed.connected(cluster, home):
         run = Run(["drill"])
         began_s = time.monotonic()
         run.take({"wait": wait} if wait else {})
@@ -62,14 +54,13 @@ def move(typed, monkeypatch, *, is_on_target: bool, is_blocked: bool, wait: str 
 
 
 @pytest.mark.parametrize(
-    ("is_on_target", "wait", "limit_s"),
-    [(True, "3", 4), *(pytest.param(on, "", 10, marks=pytest.mark.slow) for on in (True, False))],
+    ("wait", "limit_s"), [("3", 4), pytest.param("", 13, marks=pytest.mark.slow)]
 )
-def test_blocked_port_fails_the_step_soon(typed, monkeypatch, is_on_target, wait, limit_s):
-    error, took_s = move(typed, monkeypatch, is_on_target=is_on_target, is_blocked=True, wait=wait)
+def test_blocked_port_fails_the_step_soon(typed, monkeypatch, wait, limit_s):
+    error, took_s = move(typed, monkeypatch, is_blocked=True, wait=wait)
     assert "web is not responding" in error and took_s < limit_s
 
 
 @pytest.mark.slow
-def test_drill_on_the_target_passes_if_another_node_reaches_the_service(typed, monkeypatch):
-    assert move(typed, monkeypatch, is_on_target=True, is_blocked=False)[0] == ""
+def test_step_passes_if_the_service_responds(typed, monkeypatch):
+    assert move(typed, monkeypatch, is_blocked=False)[0] == ""

@@ -50,7 +50,7 @@ def test_only_the_requests_of_a_safeguard_are_allowed(typed, monkeypatch, rights
     with typed.connected(site.cluster, 1):
         cib = LiveSource(5).cib()
     precheck = CheckReadiness("n2", cib.to_bytes().decode(), ("web",))
-    for request in (PROBE, precheck, RunMonitors("n2", ("web",))):
+    for request in (precheck, RunMonitors("n2", ("web",))):
         assert is_allowed(site, request) == bool(rights), request
     assert is_allowed(site, LockAcquire(LOCKS[0])) == ("nodes" in rights)
     for request in (
@@ -60,9 +60,7 @@ def test_only_the_requests_of_a_safeguard_are_allowed(typed, monkeypatch, rights
         CheckReadiness("n2"),
         replace(precheck, resources=("power",)),
         replace(precheck, cib=resources.disable(cib, ["web"]).to_bytes().decode()),
-        replace(PROBE, task="stop"),
-        replace(PROBE, params=(("check", "-- true"),)),
-        replace(PROBE, params=(("check", "tcp://192.0.2.9:22 timeout=2s"),)),
+        PROBE,
     ):
         assert not is_allowed(site, request), request
 
