@@ -27,7 +27,7 @@ ACTIONS: Final[Mapping[type[ask.Request], str]] = {
     ask.CipherSet: "change the cipher suite to {suite}",
     ask.ClusterRejoin: "discard this node's log, and join its cluster again",
     ask.ClusterRename: "rename the cluster to {to}",
-    ask.ClusterSetup: "create the cluster {} with the nodes {}",
+    ask.ClusterSetup: "create the cluster {name}",
     ask.ClusterToken: "create a join token for one node",
     ask.Confirm: "keep {change}",
     ask.ConfirmFence: "record that {node} is powered off",
