@@ -33,7 +33,7 @@ PREFIX ?= /opt/pcsx
 # release its sources.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: help setup compiled demo test lint tests test-longer test-live test-machines storm qualify mutants bench generated docs deb rpm install uninstall onefile clean
+.PHONY: help setup compiled demo test lint tests test-longer test-live test-machines storm qualify mutants bench generated docs deb rpm install uninstall onefile try-onefile checksums clean
 
 help:
 	@echo "make demo       demonstrate a failover in a three-node cluster on loopback"
@@ -49,6 +49,8 @@ help:
 	@echo "make install    install pcsx in /opt/pcsx, plus units and man pages, on any distribution (needs root)"
 	@echo "make uninstall  uninstall pcsx, but keep the settings and cluster state (needs root)"
 	@echo "make onefile    build dist/pcsx, a standalone binary that needs no Python"
+	@echo "make try-onefile  run the demo with that binary, and load its agents"
+	@echo "make checksums  write dist/SHA256SUMS"
 	@echo "make generated  regenerate the completions, man pages and reference pages"
 	@echo "make docs       build the manual as a searchable site in build/site"
 	@echo "make bench      benchmark pcsx against comparable tools (some benchmarks need root)"
@@ -153,7 +155,16 @@ uninstall:
 
 BINARY := dist/pcsx
 onefile:
+	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' || \
+		{ echo "Python 3.11 or later is required (on Debian: apt install python3)." \
+		"To use a different interpreter, run: make onefile PYTHON=python3.12" >&2; exit 1; }
 	@$(COPY) && $(PYTHON) contrib/onefile/build.py "$$copy" $(BINARY)
+
+try-onefile:
+	@./contrib/onefile/try $(abspath $(BINARY)) $(VERSION)
+
+checksums:
+	cd dist && sha256sum pcsx* >SHA256SUMS
 
 clean:
 	rm -rf $(VENV) build dist *.egg-info .mypy_cache .ruff_cache .pytest_cache .hypothesis

@@ -35,6 +35,12 @@ GLIBC_MINOR: Final = 28
 SIZE_MAX: Final = 70_000_000
 MACHINE: Final = os.uname().machine
 
+_TOOLS: Final = {
+    "micromamba": "download it from https://mamba.readthedocs.io/, and put it on your PATH",
+    "cc": "install the package gcc, for example with: sudo apt install gcc",
+    "objdump": "install the package binutils",
+    "strip": "install the package binutils",
+}
 _CONDA_PLATFORMS: Final = {"x86_64": "linux-64", "aarch64": "linux-aarch64"}
 _GLIBC_LIBRARY: Final = re.compile(r"lib(c|m|dl|rt|util|pthread|gcc_s)\.so\.\d|ld-linux.*")
 """The parts of glibc, and libgcc_s, which glibc itself needs."""
@@ -295,13 +301,19 @@ def build(checkout: Path, work: Path, target: Path) -> None:
     target.chmod(0o755)
 
 
+def check_tools() -> None:
+    """Exit with a list of the missing tools, and how to get each."""
+    missing = [f"  {tool}: {advice}" for tool, advice in _TOOLS.items() if not shutil.which(tool)]
+    if missing:
+        sys.exit("\n".join(["Error: building the standalone binary needs these tools:", *missing]))
+
+
 def main() -> None:
     """Build the binary that the command line asks for."""
     if MACHINE not in _CONDA_PLATFORMS:
         sys.exit(f"Error: the standalone binary cannot be built for {MACHINE}")
-    tools = ("micromamba", "cc", "objdump", "strip")
-    if missing := [tool for tool in tools if not shutil.which(tool)]:
-        sys.exit(f"Error: building the standalone binary needs {', '.join(missing)}")
+    check_tools()
+
     with tempfile.TemporaryDirectory() as work:
         build(Path(sys.argv[1]).resolve(), Path(work).resolve(), Path(sys.argv[2]))
     print(sys.argv[2])

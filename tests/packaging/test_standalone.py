@@ -126,3 +126,15 @@ def test_libraries_name_the_systems_certificates_and_no_temporary_directory():
         b"/etc/ssl/certs",
         b"end",
     ]
+
+
+def test_build_names_each_missing_tool_and_how_to_get_it(tmp_path: Path, monkeypatch):
+    for tool in ("objdump", "strip"):
+        (tmp_path / tool).touch(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path))
+
+    with pytest.raises(SystemExit) as caught:
+        BUILD["main"]()
+
+    _, micromamba, compiler = str(caught.value).splitlines()
+    assert "micromamba: download it" in micromamba and "apt install gcc" in compiler
