@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gc
+import os
 import signal
 from collections import Counter
 
@@ -23,6 +24,11 @@ signal.signal(signal.SIGQUIT, signal.SIG_DFL)
 # Under nohup, pytest must survive a hangup too. Its children do not inherit a handler.
 if signal.getsignal(signal.SIGHUP) is signal.SIG_IGN:
     signal.signal(signal.SIGHUP, lambda *_: None)
+
+# No test may reach Hetzner Cloud. pcsx rejects this URL before it connects, and a stand-in's tests
+# replace it.
+os.environ["HCLOUD_ENDPOINT"] = "none"
+os.environ.pop("HCLOUD_TOKEN", None)
 
 # The same examples in every run: a failure follows from the change, never from chance.
 settings.register_profile("patient", deadline=None, derandomize=True)

@@ -522,6 +522,7 @@ NAMING_AN_AGENT = {
 """The only modules outside a service's folder that may compare with, or use, its agent's name."""
 IMPORTING_A_SERVICE = {
     "pcsx.services.app.config": "the daemon itself runs the unit of a command, without the agent",
+    "pcsx.services.hetzner.commands.membership": "setup, joining and removal keep the server IDs",
     "pcsx.services.nfs.rules": "`change/review.py` lists all rules, in their order",
     "pcsx.services.vm.rules": "the same",
     "pcsx.services.vm.image_rules": "cibadmin gets no review, but must not revert a guest's disk",

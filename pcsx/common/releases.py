@@ -18,3 +18,6 @@ UDP_CHECKS: Final = 7
 
 SCHEDULED_JOBS: Final = 7
 """From this level on, all nodes have the agent `ocf:pcsx:job`, and the log records its runs."""
+
+HETZNER_CLOUD: Final = 7
+"""From this level on, all nodes have the agents for Hetzner Cloud."""

@@ -29,6 +29,7 @@ _FOLDERS: Final = (
     "galera",
     "redis",
     "vm",
+    "hetzner",
     "stock",
 )
 """One line for each service, in the order of `pcsx recipe list`."""

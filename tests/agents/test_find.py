@@ -54,6 +54,7 @@ def test_providers_and_types_are_those_that_are_programs(installed: InstalledAge
         "app",
         "controld",
         "dummy",
+        "hetzner-ip",
         "http",
         "move-address",
         "nfsstate",
@@ -71,7 +72,13 @@ def test_providers_and_types_are_those_that_are_programs(installed: InstalledAge
 
 
 def test_our_own_fence_agents_are_always_there(installed: InstalledAgents):
-    wanted = ["fence_pcsx_demo", "fence_pcsx_ipmi", "fence_pcsx_redfish", "fence_x"]
+    wanted = [
+        "fence_pcsx_demo",
+        "fence_pcsx_hetzner",
+        "fence_pcsx_ipmi",
+        "fence_pcsx_redfish",
+        "fence_x",
+    ]
     assert installed.types("stonith") == wanted
 
 
@@ -84,6 +91,7 @@ def test_without_anything_installed_ours_are_all(tmp_path: Path):
         "ocf:pacemaker:ping",
         "ocf:pcsx:app",
         "ocf:pcsx:dummy",
+        "ocf:pcsx:hetzner-ip",
         "ocf:pcsx:http",
         "ocf:pcsx:move-address",
         "ocf:pcsx:nfsstate",
@@ -93,6 +101,7 @@ def test_without_anything_installed_ours_are_all(tmp_path: Path):
         "ocf:pcsx:virtual-ip",
         "ocf:pcsx:vm",
         "stonith:fence_pcsx_demo",
+        "stonith:fence_pcsx_hetzner",
         "stonith:fence_pcsx_ipmi",
         "stonith:fence_pcsx_redfish",
     ]

@@ -38,7 +38,7 @@ class _ShellLab(RoutedLab):
         return "ok\n"
 
 
-def _write_commands(lab: RoutedLab) -> str:
+def write_commands(lab: RoutedLab) -> str:
     """Write the shell's commands; return their directory."""
     scripts = {}
     for action in ("assign", "off", "on"):
@@ -84,7 +84,7 @@ def main() -> int:
             cluster.pcsx("property set load-threshold=100000%")  # the host's load is not a node's
             cluster.fencing()
 
-        path = f"{_write_commands(lab)}:{lab.environment['PATH']}"
+        path = f"{write_commands(lab)}:{lab.environment['PATH']}"
         command = options.command or [os.environ.get("SHELL", "bash")]
         return subprocess.run(command, env=os.environ | {"PATH": path}, check=False).returncode
 

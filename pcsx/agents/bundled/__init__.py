@@ -29,6 +29,7 @@ SUBSTITUTES: Final = {"controld": "controld.sh", "ping": "ping.sh"}
 
 FENCE_AGENTS: Final = {
     "fence_pcsx_demo": "fence_pcsx_demo.py",
+    "fence_pcsx_hetzner": "fence_pcsx_hetzner.py",
     "fence_pcsx_ipmi": "fence_pcsx_ipmi.py",
     "fence_pcsx_redfish": "fence_pcsx_redfish.py",
 }

@@ -114,8 +114,11 @@ class FenceAgent:
         self.actions = actions
         self.plug_required = plug_required
         self.libraries = libraries
+
+        # An agent may repeat a common parameter, to give it another default.
         common = [entry for entry in COMMON if entry[0] != "plug" or plug_required]
-        self.parameters = (*common, *parameters)
+        self.parameters = tuple({entry[0]: entry for entry in (*common, *parameters)}.values())
+
         self._device: PowerSwitch | None = None
         self._initial_state = ""
         """The power state that was read before the request arrived."""
@@ -263,7 +266,7 @@ class FenceAgent:
         if action == "validate-all":
             return OK
         if action in ("off", "reboot"):
-            time.sleep(_seconds(options, "delay"))
+            time.sleep(parse_seconds(options, "delay"))
         self._device = self._device or self.open_device(options)
         return self._run_on_device(action, self._device, plug, options)
 
@@ -310,12 +313,12 @@ def switch_and_verify(
     unanswered = ""
     if known_state not in ("", wanted) or not _is_in_state(device, plug, wanted):
         try:
-            _switch(device, plug, wanted, _seconds(options, "power_timeout"))
+            _switch(device, plug, wanted, parse_seconds(options, "power_timeout"))
         except Unanswered as failure:  # only the power state can show whether it has worked
             unanswered = str(failure)
-        time.sleep(_seconds(options, "power_wait"))
+        time.sleep(parse_seconds(options, "power_wait"))
 
-    deadline = time.monotonic() + _seconds(options, "power_timeout")
+    deadline = time.monotonic() + parse_seconds(options, "power_timeout")
     confirmations = 0
     last_result = "nothing"
     # A device that accepts the request may still leave the machine running. Reporting success
@@ -397,7 +400,8 @@ def _get_plug(options: Mapping[str, str]) -> str:
     return options.get("plug") or options.get("nodename", "")
 
 
-def _seconds(options: Mapping[str, str], name: str) -> float:
+def parse_seconds(options: Mapping[str, str], name: str) -> float:
+    """Return the option *name* as a number of seconds, or raise `FenceError`."""
     try:
         return max(0.0, float(options.get(name) or "0"))
     except ValueError:

@@ -20,7 +20,7 @@ from pcsx.agents.bundled import FENCE_AGENTS
 from pcsx.agents.outcome import INSTALLED
 from pcsx.agents.types import OperationStatus
 from pcsx.cib.evaluate import duration_ms_of
-from pcsx.cib.nodes.fence_reach import configured_host_check, is_configured_for
+from pcsx.cib.nodes.fence_reach import configured_host_check, host_map, is_configured_for
 from pcsx.cib.nodes.fencing import Device, Devices
 from pcsx.cib.validation.unsupported_agents import NO_READER, UnusableDevice, cannot_fence
 from pcsx.common.fence_kinds import is_plugin
@@ -437,6 +437,11 @@ class KnownDevices:
         params = dict(device.params)
         if device.is_sbd:
             params |= {**(self._sbd_options(target) or {}), "limit_ms": str(limit_ms)}
+
+        # With its own plug, an agent can check the host map, and see that it is being fenced.
+        if device.agent in FENCE_AGENTS and (own_plug := host_map(device).get(self.host.node)):
+            params["own_plug"] = own_plug
+
         return fence_invocation(
             device.agent,
             _action_of(device, action),

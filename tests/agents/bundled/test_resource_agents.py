@@ -40,7 +40,17 @@ AGENTS = sorted(RESOURCE_AGENTS)
 ALONE = [
     type_
     for type_ in AGENTS
-    if type_ not in ("app", "nfsstate", "postgresql", "redis", "move-address", "virtual-ip", "vm")
+    if type_
+    not in (
+        "app",
+        "hetzner-ip",
+        "nfsstate",
+        "postgresql",
+        "redis",
+        "move-address",
+        "virtual-ip",
+        "vm",
+    )
 ]
 """The agents that need no cluster and no service; tests/machines runs the others."""
 

@@ -148,6 +148,7 @@ def join(run: Run, words: list[str]) -> None:
     Example:
         pcsx cluster join afrgc2lc...
     """
+    from pcsx.services.hetzner.commands.membership import record_own_server
     from pcsx.shell.procedures.watchdogs import warn_if_unarmed
 
     wait_s = run.wait_s or JOIN_S
@@ -171,6 +172,9 @@ def join(run: Run, words: list[str]) -> None:
         f"This node has joined the cluster {answer['cluster']} (nodes: "
         f"{', '.join(answer['nodes'])})."
     )
+
+    run.record_as(["cluster", "join"])  # without the token
+    record_own_server(run)
     warn_if_unarmed(run)
 
 

@@ -55,6 +55,8 @@ def remove(run: Run, words: list[str]) -> None:
     Example:
         pcsx cluster node remove n3
     """
+    from pcsx.services.hetzner.commands.membership import forget_server
+
     name = words[0]
     run.live_only("pcsx cluster")
     client = Client(timeout_s=run.request_timeout_s, only_asks=run.flag("dry-run"))
@@ -79,6 +81,7 @@ def remove(run: Run, words: list[str]) -> None:
     client.call(NodeRemove(name, run.force, was_online=node["online"]))
     run.mark_changed()
     run.print(f"{name} was removed from the cluster. The cluster key is being rotated.")
+    forget_server(run, name)
     run.note(
         "The removed node still has the bootstrap key and the passwords of fence devices and "
         "services."

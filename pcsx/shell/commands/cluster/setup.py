@@ -32,6 +32,9 @@ OPTIONS: Final = {
         "How a lost node is fenced: watchdog, softdog (a software watchdog where there is no "
         "other) or none. Omit it if you will create fence devices."
     ),
+    "cloud=PROVIDER": (
+        "Fence nodes and move addresses through this provider's API: hetzner (experimental)."
+    ),
     "profile": "The timing profile for failure detection: fast, standard, vm or wan.",
     "failure-timeout=TIME": (
         "How long a node can miss heartbeats before it is considered lost, such as 30s in a cloud."
@@ -68,6 +71,9 @@ def setup(run: Run, words: list[str]) -> None:
     Without a BMC, use --fencing watchdog, which resets a node that loses quorum or hangs. No
     cluster is created unless every node has a watchdog. See pcsx stonith watchdog enable --help.
 
+    With --cloud hetzner, the command takes an API token from HCLOUD_TOKEN, or else asks for it, or
+    reads it from stdin. See pcsx hetzner enable --help.
+
     Quorum options are applied, and `totem token=MS` extends the failure timeout. Other totem and
     transport options have no effect, and cause a warning. --corosync_conf FILE only writes a file
     in Corosync's format, without changing any node.
@@ -76,14 +82,16 @@ def setup(run: Run, words: list[str]) -> None:
     Example:
         pcsx cluster setup prod n1 n2 n3
         pcsx cluster setup prod n1 n2 n3 --fencing watchdog
+        pcsx cluster setup prod n1 n2 --cloud hetzner
         pcsx cluster setup prod n1=192.0.2.1 n2=192.0.2.2
     """
     if not run.option("corosync_conf"):
         _create_cluster(run, read_words(words, live=True))
         return
 
-    if run.option("fencing"):
-        raise wrong_words("--fencing cannot be used with --corosync_conf")
+    for option in ("fencing", "cloud"):
+        if run.option(option):
+            raise wrong_words(f"--{option} cannot be used with --corosync_conf")
     wanted = read_words(words)
     run.judge([*corosync_conf.faults(wanted), *_check_resolvable(wanted)])
 
@@ -100,6 +108,7 @@ def _create_cluster(run: Run, wanted: corosync_conf.Setup) -> None:
     from pcsx.cib.properties.quorum_options import FAILURE_TIMEOUT, quorum_findings
     from pcsx.client import Client
     from pcsx.protocol import PROFILES, QuorumUpdate, SetupNode
+    from pcsx.services.hetzner.commands import membership as hetzner
     from pcsx.shell.commands.cluster import setup_fencing
     from pcsx.shell.commands.cluster.members import enable
     from pcsx.shell.commands.cluster.repeated_setup import is_set_up
@@ -121,6 +130,7 @@ def _create_cluster(run: Run, wanted: corosync_conf.Setup) -> None:
     for text in _ignored_option_notes(run, wanted):
         run.note(text)
     search = setup_fencing.requested_search(run)
+    credentials = hetzner.prepare_setup(run) if run.option("cloud") else None
 
     is_new = not (run.flag("idempotent") and is_set_up(run, wanted))
     if is_new:
@@ -139,6 +149,8 @@ def _create_cluster(run: Run, wanted: corosync_conf.Setup) -> None:
     if run.flag("enable"):
         run.take({"all": True})
         enable(run, [])
+    if credentials is not None:
+        hetzner.finish_setup(run, credentials)
     if run.option("fencing"):
         setup_fencing.apply_fencing(run)
     if is_new and not run.as_json:

@@ -62,18 +62,19 @@ def print_choices(run: Run) -> None:
 
     with suppress(PcsxError):  # the setup has succeeded, with or without this advice
         nodes = run.source.call(GetStatus())["nodes"]
-        if not run.option("fencing"):
+        has_fencing = run.option("fencing") or run.option("cloud")
+        if not has_fencing:
             choices = dict(list_choices(read_hardware(run, nodes).values()))
             run.note("No service will start until you choose how a lost node is fenced:")
             for command, purpose in choices.items():
                 run.note(f"  {command:<{max(map(len, choices))}}  {purpose}")
-        if len(nodes) == 2:
+        if len(nodes) == 2 and not run.option("cloud"):
             run.note(
                 "Without a fence device, two nodes need a witness to fail over (see pcsx quorum "
                 "witness --help). The exception is a service that can safely run twice for a "
                 "moment, such as a virtual IP. Create it with: meta requires=nothing"
             )
-        if run.option("fencing"):
+        if has_fencing:
             run.note("To run your own program, use: pcsx recipe app ID command=PROGRAM ip=ADDRESS")
 
 

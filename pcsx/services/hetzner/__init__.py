@@ -1,0 +1,1 @@
+"""Hetzner Cloud: one token fences servers and moves addresses. It is experimental."""

@@ -1,0 +1,157 @@
+"""A routed lab whose power and addresses the stand-in for Hetzner Cloud controls.
+
+Each machine has a private and a public card, trusts the stand-in's certificate, and has its URL in
+HCLOUD_ENDPOINT. The lab has no route to the internet.
+"""
+
+from __future__ import annotations
+
+import threading
+from contextlib import suppress
+from ipaddress import ip_address, ip_network
+from typing import Final
+
+from tests.live import shop
+from tests.live.cluster import PCSX, Cluster
+from tests.live.lab import Ran, until
+from tests.live.routed import PUBLIC_NET, SERVER, RoutedLab
+from tests.rigs.hetzner.cloud import TOKEN, Cloud, Server
+from tests.rigs.hetzner.server import StandIn, create_certificate
+
+FLOATING_IPS: Final = (f"{PUBLIC_NET}.100", f"{PUBLIC_NET}.101")
+FLOATING_NETWORK: Final = "2001:db8:f::/64"
+TOKEN_FILE: Final = "/root/token"
+_CLIENT_IPV6: Final = "2001:db8:c::1"
+
+
+class LabCloud(Cloud):
+    """A project with the lab's machines, and somebody else's server."""
+
+    def __init__(self, lab: HetznerLab) -> None:
+        super().__init__()
+        self._lab = lab
+        self._machines = {}
+
+        self.add_server("mail", public_ip=f"{PUBLIC_NET}.50", private_ip="10.79.0.50")
+        for machine in lab.machines:
+            server = self.add_server(
+                f"server-{machine.number}",
+                public_ip=machine.public_address,
+                private_ip=machine.private_address,
+                mac=f"86:00:00:00:00:{machine.number:02x}",
+            )
+            self._machines[server.id] = machine
+        for ip in (*FLOATING_IPS, FLOATING_NETWORK):
+            self.add_floating_ip(ip)
+
+    def server_of(self, machine) -> Server:
+        return next(self.servers[id] for id, own in self._machines.items() if own is machine)
+
+    def status_of(self, server: Server) -> str:
+        # A test may set another status, such as that of a server on a failed host.
+        if server.status != "running" or server.id not in self._machines:
+            return server.status
+        return "running" if self._machines[server.id].is_on else "off"
+
+    def switch_power(self, server: Server, *, is_on: bool) -> None:
+        machine = self._machines[server.id]
+        with self._lab.lock:
+            if not is_on:
+                machine.power_off()
+            elif self._lab.comes_back and not machine.is_on:
+                machine.power_on()
+                threading.Thread(target=self._start_daemon, args=(machine,), daemon=True).start()
+
+    def _start_daemon(self, machine) -> None:
+        with suppress(AssertionError):  # it may lose its power again meanwhile
+            self._lab.on_boot(machine)
+
+    def route(self, address: str, server: Server | None) -> None:
+        self._lab.assign(address, self._machines.get(server.id) if server else None)
+
+
+class HetznerLab(RoutedLab):
+    """See the module's docstring. `cloud.faults` makes the API misbehave."""
+
+    def __init__(self, count: int) -> None:
+        super().__init__(count, has_public_cards=True)
+        self.cloud = LabCloud(self)
+        self.comes_back = True
+
+    def __enter__(self) -> HetznerLab:
+        super().__enter__()
+        certificate = create_certificate(self.place, SERVER)
+        with self.inside(self.server):
+            self._stand_in = StandIn(self.cloud, SERVER, certificate).__enter__()
+
+        self.environment.pop("HCLOUD_TOKEN", None)
+        self.environment |= {"HCLOUD_ENDPOINT": self._stand_in.url, "no_proxy": SERVER}
+        self.environment.pop("SSL_CERT_FILE", None)
+        self.environment.pop("SSL_CERT_DIR", None)
+
+        # This is where update-ca-certificates would link it.
+        name = self.run(self.server, f"openssl x509 -hash -noout -in {certificate}").out.strip()
+        for machine in self.machines:
+            machine.put(f"/etc/ssl/certs/{name}.0", certificate.read_bytes())
+            machine.put(TOKEN_FILE, f"{TOKEN}\n".encode(), 0o600)
+        shop.install(self)
+
+        self.run(self.router, "sysctl -qw net.ipv6.conf.all.forwarding=1")
+        self._add_ipv6_link(self.client, "eth0", "pout")
+        self.run(self.client, f"ip addr add {_CLIENT_IPV6} dev eth0 nodad")
+        self.run(self.router, f"ip route add {_CLIENT_IPV6} via fe80::2 dev pout")
+        return self
+
+    def __exit__(self, *error) -> None:
+        self.comes_back = False
+        self._stand_in.__exit__()
+        super().__exit__(*error)
+
+    def assign(self, address: str, machine) -> None:
+        """Deliver *address*, which may also be an IPv6 network, to *machine* or to none."""
+        if ":" not in address:
+            return super().assign(address, machine)
+
+        with self.lock:
+            self.assigned.pop(address, None)
+            self.run(self.router, f"ip route del {address}", check=False)
+            if machine is not None:
+                self.assigned[address] = machine
+            if machine is not None and machine.is_plugged_in:
+                port = f"q{machine.number}"
+                self._add_ipv6_link(machine.space, "pub0", port)
+                self.run(self.router, f"ip route add {address} via fe80::2 dev {port}")
+        return None
+
+    def _add_ipv6_link(self, space: str, card: str, port: str) -> None:
+        self.run(self.router, f"ip addr replace fe80::1/64 dev {port} nodad")
+        self.run(space, f"ip addr replace fe80::2/64 dev {card} nodad")
+        self.run(space, f"ip -6 route replace default via fe80::1 dev {card}")
+
+    def holder_of(self, address: str):
+        """Return the machine to which the provider delivers *address*."""
+        for ip_range, machine in list(self.assigned.items()):
+            if ip_address(address) in ip_network(ip_range):
+                return machine
+        return None
+
+
+def start_daemons(lab: HetznerLab) -> Cluster:
+    """Boot the machines, whose daemons then wait to join a cluster."""
+    cluster = Cluster(lab)
+    for machine in lab.machines:
+        machine.power_on()
+        cluster.start(machine)
+    for machine in lab.machines:
+        until(machine.path("/run/pcsx/pcsx.sock").exists, 60, "the daemon listens")
+    return cluster
+
+
+def set_up(cluster: Cluster, machines) -> Ran:
+    """Create a cluster of *machines* as the manual says."""
+    nodes = " ".join(f"{machine.name}={machine.private_address}" for machine in machines)
+    ran = machines[0].run(
+        f"{PCSX} cluster setup prod {nodes} --cloud hetzner --profile vm <{TOKEN_FILE}"
+    )
+    cluster.pcsx("property set load-threshold=100000%")  # the host's load is not a node's
+    return ran

@@ -1,0 +1,1 @@
+"""A stand-in for the Hetzner Cloud API. See README.md."""
