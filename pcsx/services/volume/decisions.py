@@ -16,7 +16,7 @@ from collections.abc import Collection, Mapping
 from enum import Enum, auto
 from typing import Final, NamedTuple
 
-from pcsx.services.volume.record import Copy, NodeReport, VolumeRecord, loss_request
+from pcsx.services.volume.record import NodeReport, VolumeCopy, VolumeRecord, loss_request
 from pcsx.services.volume.settings import VolumeSettings
 
 Reports = Mapping[str, NodeReport]
@@ -26,7 +26,7 @@ _SCORE: Final = 100
 _LAST_RESORT_SCORE: Final = 1
 
 
-class Disk(Enum):
+class DiskState(Enum):
     """The state of a copy, as DRBD sees it."""
 
     UP_TO_DATE = auto()
@@ -44,8 +44,8 @@ class MirrorState(NamedTuple):
 
     exists: bool = False
     is_primary: bool = False
-    disk: Disk = Disk.MISSING
-    peer_disk: Disk = Disk.MISSING
+    disk: DiskState = DiskState.MISSING
+    peer_disk: DiskState = DiskState.MISSING
     is_connected: bool = False
     is_standalone: bool = True
     """Whether it is neither connected nor trying to connect."""
@@ -55,8 +55,10 @@ class MirrorState(NamedTuple):
     @property
     def has_data(self) -> bool:
         """Whether it can read all blocks, from its own disk or from the peer's."""
-        is_being_filled = self.disk is Disk.INCONSISTENT and self.peer_disk is Disk.UP_TO_DATE
-        return self.disk in (Disk.UP_TO_DATE, Disk.CONSISTENT) or is_being_filled
+        is_being_filled = (
+            self.disk is DiskState.INCONSISTENT and self.peer_disk is DiskState.UP_TO_DATE
+        )
+        return self.disk in (DiskState.UP_TO_DATE, DiskState.CONSISTENT) or is_being_filled
 
 
 class LocalCopy(NamedTuple):
@@ -90,7 +92,7 @@ class NodeView(NamedTuple):
     def holds_copy(self) -> bool:
         """Whether what this node has is one of the copies, as far as anyone knows."""
         record = self.known_record or self.local.saved
-        return record is not None and Copy(self.node, self.local.token) in record.copies
+        return record is not None and VolumeCopy(self.node, self.local.token) in record.copies
 
     @property
     def is_record_behind(self) -> bool:
@@ -101,7 +103,7 @@ class NodeView(NamedTuple):
         return saved.revision > self.record.revision
 
 
-class Promotion(Enum):
+class PromotionPlan(Enum):
     """How a node would be promoted."""
 
     CREATE = auto()
@@ -110,7 +112,7 @@ class Promotion(Enum):
     ACCEPT_LOSS = auto()
 
 
-class Obstacle(Enum):
+class PromotionObstacle(Enum):
     """Why a node cannot be promoted."""
 
     NOT_CREATED = auto()
@@ -152,22 +154,22 @@ def recover_record(reports: Reports) -> VolumeRecord | None:
     return newest if has_all_answers else None
 
 
-def plan_promotion(view: NodeView) -> Promotion | Obstacle:
+def plan_promotion(view: NodeView) -> PromotionPlan | PromotionObstacle:
     """Return how the node would be promoted now, or why it cannot be."""
     obstacle = _find_obstacle(view)
     if obstacle is None:
-        return Promotion.CLAIM
-    if obstacle is Obstacle.NOT_CREATED and view.node == view.settings.source:
-        return Promotion.CREATE
-    return Promotion.ACCEPT_LOSS if _may_accept_loss(view) else obstacle
+        return PromotionPlan.CLAIM
+    if obstacle is PromotionObstacle.NOT_CREATED and view.node == view.settings.source:
+        return PromotionPlan.CREATE
+    return PromotionPlan.ACCEPT_LOSS if _may_accept_loss(view) else obstacle
 
 
 def promotion_score(view: NodeView) -> int | None:
     """Return the promotion score of a node that is not the primary, or None to forbid it."""
     plan = plan_promotion(view)
-    if isinstance(plan, Obstacle):
+    if isinstance(plan, PromotionObstacle):
         return None
-    if plan is Promotion.ACCEPT_LOSS:
+    if plan is PromotionPlan.ACCEPT_LOSS:
         return _LAST_RESORT_SCORE
 
     # After a crash, DRBD copies from the last primary, so the other copy is unusable for a while.
@@ -196,7 +198,7 @@ def restored(view: NodeView) -> VolumeRecord | None:
         return None
 
     # The copy that was current then may have been lost since, so `observed` must add it again.
-    is_whole = view.mirror.disk is Disk.UP_TO_DATE
+    is_whole = view.mirror.disk is DiskState.UP_TO_DATE
     current = frozenset((view.node,)) if is_whole else saved.current
     return saved._replace(revision=saved.revision + 1, current=current)
 
@@ -213,35 +215,35 @@ def should_save(view: NodeView) -> bool:
 
 def is_current(view: NodeView) -> bool:
     """Return whether promoting the node's copy now would lose no acknowledged write."""
-    return _find_obstacle(view) in (None, Obstacle.NOT_SOURCE)
+    return _find_obstacle(view) in (None, PromotionObstacle.NOT_SOURCE)
 
 
-def _find_obstacle(view: NodeView) -> Obstacle | None:
+def _find_obstacle(view: NodeView) -> PromotionObstacle | None:
     record = view.known_record
     if record is None:
         has_existed = view.local.saved or any(report.saved for report in view.reports.values())
-        return Obstacle.RECORD_LOST if has_existed else Obstacle.NOT_CREATED
+        return PromotionObstacle.RECORD_LOST if has_existed else PromotionObstacle.NOT_CREATED
 
     if view.is_record_behind:
-        return Obstacle.RECORD_BEHIND
+        return PromotionObstacle.RECORD_BEHIND
     if view.node not in record.nodes:
-        return Obstacle.SPARE
+        return PromotionObstacle.SPARE
     if not view.holds_copy:
-        return Obstacle.COPY_MISSING
+        return PromotionObstacle.COPY_MISSING
     if view.node not in record.current:
-        return Obstacle.STALE
+        return PromotionObstacle.STALE
     if not view.mirror.has_data and not needs_force(record, view.mirror):
-        return Obstacle.DISK_UNUSABLE
+        return PromotionObstacle.DISK_UNUSABLE
 
     has_new_directories = not set(view.settings.directories) <= set(record.directories)
     if has_new_directories and view.node != view.settings.source:
-        return Obstacle.NOT_SOURCE
+        return PromotionObstacle.NOT_SOURCE
     return None
 
 
 def _may_accept_loss(view: NodeView) -> bool:
     is_requested = view.request == loss_request(view.record)
-    is_whole = view.mirror.disk in (Disk.UP_TO_DATE, Disk.CONSISTENT, Disk.OUTDATED)
+    is_whole = view.mirror.disk in (DiskState.UP_TO_DATE, DiskState.CONSISTENT, DiskState.OUTDATED)
     has_better_copy = any(report.is_current for report in view.reports.values())
     is_candidate = view.holds_copy and not is_current(view)
     return is_requested and is_candidate and is_whole and not has_better_copy
@@ -249,12 +251,12 @@ def _may_accept_loss(view: NodeView) -> bool:
 
 def needs_force(record: VolumeRecord, mirror: MirrorState) -> bool:
     """Return whether DRBD must be overruled, because the copy that it waits for was given up."""
-    return len(record.copies) == 1 and mirror.disk is Disk.OUTDATED
+    return len(record.copies) == 1 and mirror.disk is DiskState.OUTDATED
 
 
 def created(node: str, token: str) -> VolumeRecord:
     """Return the first record of a volume, whose first copy has *token*."""
-    copies = frozenset((Copy(node, token),))
+    copies = frozenset((VolumeCopy(node, token),))
     return VolumeRecord(token, 1, node, copies, frozenset((node,)))
 
 
@@ -265,7 +267,7 @@ def with_loss_accepted(view: NodeView) -> VolumeRecord:
     return record._replace(
         revision=_newest_revision(view) + 1,
         primary=view.node,
-        copies=frozenset((Copy(view.node, view.local.token),)),
+        copies=frozenset((VolumeCopy(view.node, view.local.token),)),
         current=frozenset((view.node,)),
         lost_since=0,
     )
@@ -300,7 +302,7 @@ def without_peer(view: NodeView) -> VolumeRecord | None:
     if record is None or view.is_record_behind or not view.holds_copy:
         return None
 
-    is_whole = view.mirror.disk in (Disk.UP_TO_DATE, Disk.CONSISTENT)
+    is_whole = view.mirror.disk in (DiskState.UP_TO_DATE, DiskState.CONSISTENT)
     if not is_whole and not needs_force(record, view.mirror):
         return None
 
@@ -319,7 +321,7 @@ def observed(view: NodeView, now_s: int) -> VolumeRecord | None:
     if record is None or not has_claim(view):
         return None
 
-    is_lost = bool(record.peer_of(view.node)) and view.mirror.peer_disk is Disk.MISSING
+    is_lost = bool(record.peer_of(view.node)) and view.mirror.peer_disk is DiskState.MISSING
 
     # A time in the future comes from a clock that has been set back since.
     lost_since = min(record.lost_since or now_s, now_s) if is_lost else 0
@@ -332,7 +334,7 @@ def observed(view: NodeView, now_s: int) -> VolumeRecord | None:
 
 def _current_nodes(record: VolumeRecord, node: str, mirror: MirrorState) -> frozenset[str]:
     disks = {node: mirror.disk, record.peer_of(node): mirror.peer_disk}
-    up_to_date = {name for name, disk in disks.items() if name and disk is Disk.UP_TO_DATE}
+    up_to_date = {name for name, disk in disks.items() if name and disk is DiskState.UP_TO_DATE}
 
     # Without any good disk, nothing can be written, so the record remains true.
     return frozenset(up_to_date) or record.current
@@ -344,7 +346,7 @@ def choose_standby(view: NodeView, members: Collection[str], now_s: int) -> str:
     *members* are all nodes of the cluster, whether online or not.
     """
     record = view.record
-    if record is None or not has_claim(view) or view.mirror.disk is not Disk.UP_TO_DATE:
+    if record is None or not has_claim(view) or view.mirror.disk is not DiskState.UP_TO_DATE:
         return ""
 
     peer = record.peer_of(view.node)
@@ -363,13 +365,13 @@ def choose_standby(view: NodeView, members: Collection[str], now_s: int) -> str:
     return view.settings.standby if view.settings.standby in spares else min(spares, default="")
 
 
-def with_standby(view: NodeView, standby: Copy) -> VolumeRecord:
+def with_standby(view: NodeView, standby: VolumeCopy) -> VolumeRecord:
     """Return the record in which the primary has a new, empty *standby* copy."""
     record = view.record
     assert record is not None, "a standby is chosen from the record"
     return record._replace(
         revision=_newest_revision(view) + 1,
-        copies=frozenset((Copy(view.node, record.token_of(view.node)), standby)),
+        copies=frozenset((VolumeCopy(view.node, record.token_of(view.node)), standby)),
         current=frozenset((view.node,)),
         lost_since=0,
     )

@@ -19,7 +19,7 @@ COPY_REQUEST: Final = "copy"
 """The request that a node get the standby copy, as a new one."""
 
 
-class Copy(NamedTuple):
+class VolumeCopy(NamedTuple):
     """A copy on a *node*. Whatever that node has is this copy only if it has the same *token*."""
 
     node: str
@@ -44,7 +44,7 @@ class VolumeRecord(NamedTuple):
     revision: int
     primary: str
     """The node that was promoted last. It wrote this revision."""
-    copies: frozenset[Copy]
+    copies: frozenset[VolumeCopy]
     current: frozenset[str]
     """The nodes whose copies have every acknowledged write. This is never empty."""
     directories: tuple[str, ...] = ()
@@ -142,7 +142,7 @@ def parse_record(text: str) -> VolumeRecord | None:
         origin=fields["origin"],
         revision=fields["revision"],
         primary=fields["primary"],
-        copies=frozenset(Copy(node, token) for node, token in fields["copies"].items()),
+        copies=frozenset(VolumeCopy(node, token) for node, token in fields["copies"].items()),
         current=frozenset(fields["current"]),
         directories=tuple(fields["directories"]),
         lost_since=fields["lost_since"],

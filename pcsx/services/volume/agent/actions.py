@@ -21,11 +21,11 @@ from pcsx.services.ocf.call import (
     print_exit_reason,
 )
 from pcsx.services.ocf.files import read
-from pcsx.services.volume.decisions import Disk
+from pcsx.services.volume.decisions import DiskState
 from pcsx.services.volume.settings import PARAMETERS, VolumeSettings, is_volume_name
 
 from . import fence_peer, primary, promotion, secondary
-from .instance import Instance, RunState, connect_to_cluster, take_down
+from .instance import RunState, VolumeInstance, connect_to_cluster, take_down
 from .mirror import Mirror, check_version, load_module
 from .release import RELEASE_ACTIONS
 from .upkeep import attempt
@@ -60,7 +60,7 @@ def _start() -> int:
     _validate()
     load_module()
 
-    instance = Instance(_read_settings())
+    instance = VolumeInstance(_read_settings())
     instance.state.set(_STARTED)
     fence_peer.install_handler(instance)
     secondary.report(instance, secondary.tend(instance))
@@ -68,7 +68,7 @@ def _start() -> int:
 
 
 def _promote() -> int:
-    instance = Instance(_read_settings())
+    instance = VolumeInstance(_read_settings())
     fence_peer.install_handler(instance)
     promotion.promote(instance)
     primary.report(instance, [], probes=False)
@@ -80,7 +80,7 @@ def _demote() -> int:
         return OK
 
     promotion.demote(name)
-    attempt(lambda: secondary.report(Instance(_read_settings()), []))
+    attempt(lambda: secondary.report(VolumeInstance(_read_settings()), []))
     return OK
 
 
@@ -106,7 +106,7 @@ def _monitor() -> int:
     if not state.get(_STARTED) and not mirror.exists:
         return NOT_RUNNING
 
-    instance = Instance(_read_settings())
+    instance = VolumeInstance(_read_settings())
     fence_peer.install_handler(instance)  # an upgrade may have moved the program
 
     # A probe changes nothing.
@@ -119,7 +119,7 @@ def _monitor() -> int:
         raise ActionFailed("DRBD is no longer primary, although the cluster has not demoted it")
 
     view = secondary.report(instance, [] if only_reports else secondary.tend(instance))
-    if view.mirror.exists and view.mirror.disk is Disk.MISSING:
+    if view.mirror.exists and view.mirror.disk is DiskState.MISSING:
         raise ActionFailed("this node's disk has failed")
     return OK
 
@@ -144,7 +144,7 @@ _ACTIONS: Final[dict[str, Callable[[], int]]] = {
     "reload-agent": _reload,
     "validate-all": _validate,
     "meta-data": _print_metadata,
-    fence_peer.ACTION: lambda: fence_peer.fence_peer(Instance(_read_settings())),
+    fence_peer.ACTION: lambda: fence_peer.fence_peer(VolumeInstance(_read_settings())),
 }
 
 

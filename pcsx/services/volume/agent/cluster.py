@@ -33,7 +33,7 @@ _COMMIT_S: Final = 15
 """How long a write waits for a leader. It must not take a monitor past its timeout."""
 
 
-class Cluster:
+class VolumeCluster:
     """The cluster, as one call of the agent on *node* sees it."""
 
     def __init__(self, volume: str, resource: str, node: str) -> None:

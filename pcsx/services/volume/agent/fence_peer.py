@@ -13,7 +13,7 @@ from pcsx.services.volume import decisions
 from pcsx.services.volume.decisions import NodeView
 from pcsx.services.volume.record import VolumeRecord
 
-from .instance import Instance
+from .instance import VolumeInstance
 from .promotion import PEER_IS_STALE, PROMOTED
 
 ACTION: Final = "fence-peer"
@@ -25,7 +25,7 @@ _RETRY_S: Final = 0.1
 _VARIABLES: Final = ("OCF_RESKEY_", "OCF_RESOURCE_INSTANCE", "HA_SBIN_DIR", "PCSX_", "PATH")
 
 
-def install_handler(instance: Instance) -> None:
+def install_handler(instance: VolumeInstance) -> None:
     """Write the script that calls this agent. The kernel starts it without any environment."""
     variables = [
         f"{name}={value}"
@@ -44,7 +44,7 @@ def install_handler(instance: Instance) -> None:
     instance.state.set(PEER_IS_STALE, "")
 
 
-def fence_peer(instance: Instance) -> int:
+def fence_peer(instance: VolumeInstance) -> int:
     """Return the exit status for DRBD."""
     # Only the cluster may promote a copy.
     if not instance.state.get(PROMOTED):

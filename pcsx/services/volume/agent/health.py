@@ -14,7 +14,7 @@ from pcsx.common.health import (
 )
 from pcsx.services.filesystem.probe import WriteProbe, WriteState
 from pcsx.services.volume import decisions
-from pcsx.services.volume.decisions import Disk, NodeView, Obstacle
+from pcsx.services.volume.decisions import DiskState, NodeView, PromotionObstacle
 
 from .mounts import Space
 
@@ -34,20 +34,20 @@ class PrimaryFacts(NamedTuple):
     now_s: int
 
 
-def explain_obstacle(obstacle: Obstacle, view: NodeView) -> str:
+def explain_obstacle(obstacle: PromotionObstacle, view: NodeView) -> str:
     """Return why the node cannot be promoted."""
     source = view.settings.source
     record = view.known_record
     current = " and ".join(sorted(record.current)) if record else ""
     return {
-        Obstacle.NOT_CREATED: f"waiting for {source} to create the volume",
-        Obstacle.RECORD_LOST: "the cluster has lost the volume's record, and needs both copies",
-        Obstacle.RECORD_BEHIND: "the cluster's record of the volume is older than this copy",
-        Obstacle.SPARE: "it has no copy",
-        Obstacle.COPY_MISSING: f"its copy does not exist; the data is on {current}",
-        Obstacle.STALE: f"its copy is stale; the latest data is on {current}",
-        Obstacle.DISK_UNUSABLE: "its copy is unusable until it has been resynchronized",
-        Obstacle.NOT_SOURCE: f"waiting for {source} to move a directory into the volume",
+        PromotionObstacle.NOT_CREATED: f"waiting for {source} to create the volume",
+        PromotionObstacle.RECORD_LOST: "the volume's record is lost, so both copies are needed",
+        PromotionObstacle.RECORD_BEHIND: "the volume's record is older than this copy",
+        PromotionObstacle.SPARE: "it has no copy",
+        PromotionObstacle.COPY_MISSING: f"its copy does not exist; the data is on {current}",
+        PromotionObstacle.STALE: f"its copy is stale; the latest data is on {current}",
+        PromotionObstacle.DISK_UNUSABLE: "its copy is unusable until it has been resynchronized",
+        PromotionObstacle.NOT_SOURCE: f"waiting for {source} to move a directory into the volume",
     }[obstacle]
 
 
@@ -63,7 +63,7 @@ def describe_secondary(view: NodeView, faults: list[str], *, has_split_brain: bo
         health = warning(f"standby, resynchronizing ({view.mirror.resync_percent}%)")
     elif has_split_brain:
         health = critical(_explain_split_brain(view.node))
-    elif isinstance(plan, Obstacle):
+    elif isinstance(plan, PromotionObstacle):
         health = _describe_unusable(plan, view)
     else:
         health = AgentHealth("standby, current" if decisions.is_current(view) else "standby")
@@ -78,12 +78,12 @@ def describe_secondary(view: NodeView, faults: list[str], *, has_split_brain: bo
     return health.plus(warning(*faults)).with_replica(state)
 
 
-def _describe_unusable(obstacle: Obstacle, view: NodeView) -> AgentHealth:
+def _describe_unusable(obstacle: PromotionObstacle, view: NodeView) -> AgentHealth:
     text = explain_obstacle(obstacle, view)
     if any(report.is_current for report in view.reports.values()) or decisions.is_current(view):
         return warning(text)
 
-    if not view.holds_copy or view.mirror.disk in (Disk.INCONSISTENT, Disk.MISSING):
+    if not view.holds_copy or view.mirror.disk in (DiskState.INCONSISTENT, DiskState.MISSING):
         return critical(text)
     command = f"pcsx volume promote {view.settings.name} {view.node}"
     return critical(text, f"if the other copy is gone for good, see: {command}")
@@ -91,7 +91,10 @@ def _describe_unusable(obstacle: Obstacle, view: NodeView) -> AgentHealth:
 
 def _is_only_source(view: NodeView) -> bool:
     """Return whether the peer depends on this copy, because its own is being filled."""
-    return view.mirror.disk is Disk.UP_TO_DATE and view.mirror.peer_disk is not Disk.UP_TO_DATE
+    return (
+        view.mirror.disk is DiskState.UP_TO_DATE
+        and view.mirror.peer_disk is not DiskState.UP_TO_DATE
+    )
 
 
 def describe_primary(
@@ -124,9 +127,9 @@ def _describe_mirror(view: NodeView, facts: PrimaryFacts) -> AgentHealth:
         return critical("the files of the only copy have been deleted; back up the data now")
     if record is None or not peer:
         return warning("primary with the only copy, because no other node is ready for one")
-    if view.mirror.disk is not Disk.UP_TO_DATE:
+    if view.mirror.disk is not DiskState.UP_TO_DATE:
         return warning(f"primary, reading from {peer} until its own copy is resynchronized")
-    if view.mirror.peer_disk is Disk.UP_TO_DATE:
+    if view.mirror.peer_disk is DiskState.UP_TO_DATE:
         return AgentHealth(f"primary, mirrored to {peer}")
     if percent is not None:
         return warning(f"primary with the only current copy, {percent}% copied to {peer}")

@@ -11,13 +11,13 @@ from typing import Final
 from pcsx.services.ocf.call import ActionFailed, get_parameter
 from pcsx.services.ocf.files import read, remove, write
 from pcsx.services.volume import decisions
-from pcsx.services.volume.decisions import Disk, NodeView
+from pcsx.services.volume.decisions import DiskState, NodeView
 from pcsx.services.volume.record import VolumeRecord
 from pcsx.services.volume.settings import VolumeSettings, mount_root, run_directory
 
 from .backing import Backing, detach_files
-from .cluster import Cluster
-from .mirror import Connection, Mirror
+from .cluster import VolumeCluster
+from .mirror import Mirror, MirrorConnection
 
 _COMMIT_ATTEMPTS: Final = 20
 _POLL_S: Final = 0.1
@@ -45,17 +45,17 @@ class RunState:
             write(f"{self.directory}/{key}", value)
 
 
-def connect_to_cluster(name: str) -> Cluster:
+def connect_to_cluster(name: str) -> VolumeCluster:
     """Return the interface to the cluster for the volume *name*, as this call's variables say."""
     resource = os.environ.get("OCF_RESOURCE_INSTANCE", "").partition(":")[0]
-    return Cluster(name, resource, local_node())
+    return VolumeCluster(name, resource, local_node())
 
 
 def local_node() -> str:
     return os.environ.get("PCSX_NODE") or get_parameter("CRM_meta_on_node")
 
 
-class Instance:
+class VolumeInstance:
     """The volume on this node."""
 
     def __init__(self, settings: VolumeSettings) -> None:
@@ -85,7 +85,7 @@ class Instance:
         # DRBD may still be connected to a copy that the record has replaced.
         if self.mirror.is_set_up_for(self.connection(view)):
             return view
-        return view._replace(mirror=view.mirror._replace(peer_disk=Disk.MISSING))
+        return view._replace(mirror=view.mirror._replace(peer_disk=DiskState.MISSING))
 
     def revise(self, revision: Revision, view: NodeView | None = None) -> VolumeRecord | None:
         """Commit the record that *revision* derives, and return it, or None if there is none.
@@ -111,7 +111,7 @@ class Instance:
         if view.record is not None and decisions.should_save(view):
             self.backing.save(view.record)
 
-    def connection(self, view: NodeView) -> Connection | None:
+    def connection(self, view: NodeView) -> MirrorConnection | None:
         """Return the connection that this node's copy should have, if it has a peer."""
         record = view.known_record or view.local.saved
         if record is None or self.node not in record.nodes:
@@ -123,7 +123,7 @@ class Instance:
             return None
 
         pairing = "-".join(sorted(copy.token for copy in record.copies))
-        return Connection(addresses[self.node], peer, addresses[peer], pairing)
+        return MirrorConnection(addresses[self.node], peer, addresses[peer], pairing)
 
     def bring_up(self) -> None:
         """Attach this node's copy to DRBD, without a peer."""

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 
 from pcsx.services.ocf.call import NOT_INSTALLED, ActionFailed
 from pcsx.services.ocf.files import read, remove, write
-from pcsx.services.volume.decisions import Disk, MirrorState
+from pcsx.services.volume.decisions import DiskState, MirrorState
 from pcsx.services.volume.settings import VolumeSettings, run_directory
 
 from .backing import Disks
@@ -18,10 +18,10 @@ from .programs import run
 _STATUS_FILE: Final = "/proc/drbd"
 _EXIT_NO_SUCH_RESOURCE: Final = 10
 _DISKS: Final = {
-    "UpToDate": Disk.UP_TO_DATE,
-    "Consistent": Disk.CONSISTENT,
-    "Outdated": Disk.OUTDATED,
-    "Inconsistent": Disk.INCONSISTENT,
+    "UpToDate": DiskState.UP_TO_DATE,
+    "Consistent": DiskState.CONSISTENT,
+    "Outdated": DiskState.OUTDATED,
+    "Inconsistent": DiskState.INCONSISTENT,
 }
 _RESYNC_STATES: Final = ("SyncSource", "SyncTarget", "PausedSyncS", "PausedSyncT")
 _CONNECTED_STATES: Final = (
@@ -85,7 +85,7 @@ resource "{resource}" {{
 """
 
 
-class Connection(NamedTuple):
+class MirrorConnection(NamedTuple):
     """The connection that a copy should have."""
 
     address: str
@@ -95,7 +95,7 @@ class Connection(NamedTuple):
     """Identifies the two copies."""
 
 
-_NO_CONNECTION: Final = Connection("127.0.0.1", "", "127.0.0.2", "none")
+_NO_CONNECTION: Final = MirrorConnection("127.0.0.1", "", "127.0.0.2", "none")
 """DRBD's configuration needs two addresses, even for a resource that is never told to connect."""
 
 
@@ -148,7 +148,7 @@ class Mirror:
         """Return the path of the block device, while the resource exists."""
         return f"/dev/drbd{read(self._minor)}"
 
-    def is_set_up_for(self, connection: Connection | None) -> bool:
+    def is_set_up_for(self, connection: MirrorConnection | None) -> bool:
         """Return whether whatever peer DRBD has or waits for is that of *connection*."""
         return read(self._connection) == " ".join(connection or ())
 
@@ -159,7 +159,7 @@ class Mirror:
     # Changes
 
     def configure(
-        self, settings: VolumeSettings, disks: Disks, connection: Connection | None
+        self, settings: VolumeSettings, disks: Disks, connection: MirrorConnection | None
     ) -> None:
         """Write the configuration file. This changes nothing in the kernel."""
         connection = connection or _NO_CONNECTION
@@ -200,7 +200,7 @@ class Mirror:
             self.take_down()
             raise
 
-    def connect(self, connection: Connection) -> None:
+    def connect(self, connection: MirrorConnection) -> None:
         """Start to connect to the peer in the configuration, which is that of *connection*."""
         write(self._connection, " ".join(connection))
         self._administer("connect")
@@ -267,8 +267,10 @@ def parse_status(text: str, minor: int, size_kib: int) -> MirrorState:
     return MirrorState(
         exists=True,
         is_primary=match["role"] == "Primary",
-        disk=_DISKS.get(match["disk"], Disk.MISSING),
-        peer_disk=_DISKS.get(match["peer_disk"], Disk.MISSING) if is_connected else Disk.MISSING,
+        disk=_DISKS.get(match["disk"], DiskState.MISSING),
+        peer_disk=_DISKS.get(match["peer_disk"], DiskState.MISSING)
+        if is_connected
+        else DiskState.MISSING,
         is_connected=is_connected,
         is_standalone=match["connection"] == "StandAlone",
         is_suspended=match["io"] == "s",

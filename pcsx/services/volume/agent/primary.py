@@ -8,12 +8,12 @@ from typing import Final
 from pcsx.services.filesystem.probe import WriteProbe, probe_writes
 from pcsx.services.ocf.call import FAILED_PROMOTED, ActionFailed
 from pcsx.services.volume import decisions
-from pcsx.services.volume.decisions import Disk, NodeView
-from pcsx.services.volume.record import Copy, VolumeRecord
+from pcsx.services.volume.decisions import DiskState, NodeView
+from pcsx.services.volume.record import VolumeCopy, VolumeRecord
 
 from . import mounts
 from .health import PrimaryFacts, describe_primary
-from .instance import Instance
+from .instance import VolumeInstance
 from .promotion import create_token
 from .upkeep import attempt, publish_report
 
@@ -22,7 +22,7 @@ _GROWN_TO: Final = "grown-to"
 """The capacity for which DRBD and the file system were last resized."""
 
 
-def tend(instance: Instance) -> list[str]:
+def tend(instance: VolumeInstance) -> list[str]:
     """Bring the record and the mirror in line, and return what has failed."""
     view = instance.look()
     if view.mirror.is_suspended:
@@ -41,7 +41,7 @@ def tend(instance: Instance) -> list[str]:
     return faults
 
 
-def _resume_writes(instance: Instance) -> None:
+def _resume_writes(instance: VolumeInstance) -> None:
     """Do the work of a fence-peer handler that has given up, or was killed."""
     view = instance.look()
     instance.keep_connected(view)
@@ -53,34 +53,34 @@ def _resume_writes(instance: Instance) -> None:
         instance.mirror.resume_writes()
 
 
-def _keep_record(instance: Instance, view: NodeView) -> None:
+def _keep_record(instance: VolumeInstance, view: NodeView) -> None:
     now_s = int(time.time())
 
     def revision(view: NodeView) -> VolumeRecord | None:
         if standby := decisions.choose_standby(view, instance.cluster.addresses, now_s):
-            return decisions.with_standby(view, Copy(standby, create_token()))
+            return decisions.with_standby(view, VolumeCopy(standby, create_token()))
         return decisions.restored(view) or decisions.observed(view, now_s)
 
     if instance.revise(revision, view):
         instance.keep_connected(instance.look())
 
 
-def _grow(instance: Instance, view: NodeView) -> None:
+def _grow(instance: VolumeInstance, view: NodeView) -> None:
     """Use the space that both copies have."""
     capacity = instance.backing.capacity_bytes()
     if connection := instance.connection(view):
         standby = view.reports.get(connection.peer)
-        if standby is None or view.mirror.peer_disk is not Disk.UP_TO_DATE:
+        if standby is None or view.mirror.peer_disk is not DiskState.UP_TO_DATE:
             return
         capacity = min(capacity, standby.capacity_bytes)
 
-    if view.mirror.disk is Disk.UP_TO_DATE and instance.state.get(_GROWN_TO) != str(capacity):
+    if view.mirror.disk is DiskState.UP_TO_DATE and instance.state.get(_GROWN_TO) != str(capacity):
         instance.mirror.grow()
         mounts.grow_file_system(instance.device)
         instance.state.set(_GROWN_TO, str(capacity))
 
 
-def report(instance: Instance, faults: list[str], *, probes: bool = True) -> None:
+def report(instance: VolumeInstance, faults: list[str], *, probes: bool = True) -> None:
     """Publish the state of the primary, and raise `ActionFailed` if it needs to be recovered."""
     view = instance.look()
     points = mounts.mount_points(instance.device)
@@ -105,7 +105,7 @@ def report(instance: Instance, faults: list[str], *, probes: bool = True) -> Non
         raise ActionFailed(failure, FAILED_PROMOTED)
 
 
-def _probe(instance: Instance) -> WriteProbe:
+def _probe(instance: VolumeInstance) -> WriteProbe:
     lock_file = f"{instance.state.directory}/probe"
     return probe_writes(instance.root, lock_file=lock_file, timeout_s=_PROBE_S)
 
@@ -117,7 +117,7 @@ def _find_failure(view: NodeView, unmounted: list[str], probe: WriteProbe | None
         return "this node's disk has failed"
 
     # It works until the next reboot, so only a current standby is a reason to fail over.
-    if not view.local.token and view.mirror.peer_disk is Disk.UP_TO_DATE:
+    if not view.local.token and view.mirror.peer_disk is DiskState.UP_TO_DATE:
         return "this node's copy has been deleted"
 
     if unmounted:

@@ -10,13 +10,13 @@ from typing import Final
 
 from pcsx.services.ocf.call import ActionFailed
 from pcsx.services.volume import decisions
-from pcsx.services.volume.decisions import NodeView, Obstacle, Promotion
+from pcsx.services.volume.decisions import NodeView, PromotionObstacle, PromotionPlan
 from pcsx.services.volume.record import VolumeRecord
 
 from . import mounts
 from .directories import bind, move_in, seal
 from .health import explain_obstacle
-from .instance import Instance, RunState
+from .instance import RunState, VolumeInstance
 from .mirror import Mirror
 
 PROMOTED: Final = "promoted"
@@ -28,18 +28,18 @@ _RELEASE_S: Final = 15
 _POLL_S: Final = 0.2
 
 
-def promote(instance: Instance) -> None:
+def promote(instance: VolumeInstance) -> None:
     """Make this node the primary, or raise `ActionFailed`."""
     view = instance.await_peer(_CONNECT_S)
     plan = decisions.plan_promotion(view)
-    if isinstance(plan, Obstacle):
+    if isinstance(plan, PromotionObstacle):
         raise ActionFailed(explain_obstacle(plan, view))
 
     instance.state.set(PROMOTED)
-    if plan is Promotion.CREATE:
+    if plan is PromotionPlan.CREATE:
         _create(instance)
     else:
-        if plan is Promotion.ACCEPT_LOSS:
+        if plan is PromotionPlan.ACCEPT_LOSS:
             view = _accept_loss(instance, view)
         _promote_mirror(instance, view)
 
@@ -55,7 +55,7 @@ def promote(instance: Instance) -> None:
         bind(instance.root, directory)
 
 
-def _promote_mirror(instance: Instance, view: NodeView) -> None:
+def _promote_mirror(instance: VolumeInstance, view: NodeView) -> None:
     if view.mirror.is_connected:
         instance.mirror.promote()
         return
@@ -76,7 +76,7 @@ def create_token() -> str:
     return os.urandom(8).hex()
 
 
-def _create(instance: Instance) -> None:
+def _create(instance: VolumeInstance) -> None:
     """Create the first copy. Until its record is committed, an attempt can simply be repeated."""
     token = create_token()
     instance.create_copy(token, 0, keeps_old=False)
@@ -92,9 +92,9 @@ def _create(instance: Instance) -> None:
     instance.backing.save(record)
 
 
-def _accept_loss(instance: Instance, view: NodeView) -> NodeView:
+def _accept_loss(instance: VolumeInstance, view: NodeView) -> NodeView:
     def give_up_other_copy(view: NodeView) -> VolumeRecord | None:
-        is_accepted = decisions.plan_promotion(view) is Promotion.ACCEPT_LOSS
+        is_accepted = decisions.plan_promotion(view) is PromotionPlan.ACCEPT_LOSS
         return decisions.with_loss_accepted(view) if is_accepted else None
 
     if not instance.revise(give_up_other_copy, view):
@@ -104,7 +104,7 @@ def _accept_loss(instance: Instance, view: NodeView) -> NodeView:
     return instance.look()
 
 
-def _move_in(instance: Instance, directory: str) -> None:
+def _move_in(instance: VolumeInstance, directory: str) -> None:
     move_in(instance.root, directory, instance.settings.name, instance.settings.owner)
     if not instance.revise(partial(decisions.with_directory, directory=directory)):
         raise ActionFailed("this node is no longer the primary")

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from pcsx.services.ocf.call import ActionFailed
 from pcsx.services.volume import decisions
-from pcsx.services.volume.decisions import CopyAction, Disk, NodeView
+from pcsx.services.volume.decisions import CopyAction, DiskState, NodeView
 from pcsx.services.volume.record import COPY_REQUEST, loss_request
 
 from .directories import seal
 from .health import describe_secondary
-from .instance import Instance, take_down
+from .instance import VolumeInstance, take_down
 from .upkeep import attempt, publish_report
 
 
-def tend(instance: Instance) -> list[str]:
+def tend(instance: VolumeInstance) -> list[str]:
     """Bring this node in line with the record, and return what has failed."""
     view = instance.look()
     faults = attempt(lambda: _tend_copy(instance, view))
@@ -25,7 +25,7 @@ def tend(instance: Instance) -> list[str]:
     return faults
 
 
-def _tend_copy(instance: Instance, view: NodeView) -> None:
+def _tend_copy(instance: VolumeInstance, view: NodeView) -> None:
     action = decisions.plan_copy(view)
     if action is CopyAction.NONE:
         if view.mirror.exists:
@@ -55,23 +55,23 @@ def _needed(view: NodeView) -> int:
     return min(sizes, default=0)
 
 
-def _seal_directories(instance: Instance, view: NodeView) -> None:
+def _seal_directories(instance: VolumeInstance, view: NodeView) -> None:
     moved_in = view.record.directories if view.record else ()
     for directory in view.settings.directories:
         if directory in moved_in:
             seal(directory, view.settings.name)
 
 
-def _drop_lapsed_request(instance: Instance, view: NodeView) -> None:
+def _drop_lapsed_request(instance: VolumeInstance, view: NodeView) -> None:
     if view.request not in ("", COPY_REQUEST, loss_request(view.record)):
         instance.cluster.clear_request()
 
 
-def report(instance: Instance, faults: list[str]) -> NodeView:
+def report(instance: VolumeInstance, faults: list[str]) -> NodeView:
     """Publish the state of this node with the *faults* of its upkeep, and return that state."""
     view = instance.look()
     if view.holds_copy:
-        is_ready = view.mirror.disk is not Disk.MISSING
+        is_ready = view.mirror.disk is not DiskState.MISSING
     else:
         obstacles = attempt(lambda: _check_room(instance, view))
         faults = list(dict.fromkeys((*faults, *obstacles)))
@@ -83,7 +83,7 @@ def report(instance: Instance, faults: list[str]) -> NodeView:
     return view
 
 
-def _check_room(instance: Instance, view: NodeView) -> None:
+def _check_room(instance: VolumeInstance, view: NodeView) -> None:
     keeps_old = view.record is not None and decisions.may_be_unique(view.local, view.record)
     if obstacle := instance.backing.find_obstacle(_needed(view), keeps_old=keeps_old):
         raise ActionFailed(obstacle)

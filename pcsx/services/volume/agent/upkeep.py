@@ -9,7 +9,7 @@ from pcsx.services.volume import decisions
 from pcsx.services.volume.decisions import NodeView
 from pcsx.services.volume.record import COPY_REQUEST, NodeReport
 
-from .instance import Instance
+from .instance import VolumeInstance
 
 
 def attempt(step: Callable[[], object]) -> list[str]:
@@ -25,7 +25,7 @@ def attempt(step: Callable[[], object]) -> list[str]:
     return []
 
 
-def publish_report(instance: Instance, view: NodeView, *, is_ready: bool) -> None:
+def publish_report(instance: VolumeInstance, view: NodeView, *, is_ready: bool) -> None:
     """Tell the other nodes about this node's copy."""
     report = NodeReport(
         token=view.local.token,
