@@ -501,6 +501,7 @@ def test_only_procedures_commit_unreviewed_steps():
         "pcsx.shell.change.temporary",
         "pcsx.services.databases.adoption",  # reviewed as a whole before its first step
         "pcsx.services.databases.release",  # leaves the servers running, which the review refuses
+        "pcsx.services.volume.commands.release",  # likewise keeps a service without its volume
     }
 
 
@@ -525,6 +526,7 @@ IMPORTING_A_SERVICE = {
     "pcsx.services.hetzner.commands.membership": "setup, joining and removal keep the server IDs",
     "pcsx.services.nfs.rules": "`change/review.py` lists all rules, in their order",
     "pcsx.services.vm.rules": "the same",
+    "pcsx.services.volume.change_rules": "the same",
     "pcsx.services.vm.image_rules": "cibadmin gets no review, but must not revert a guest's disk",
     "pcsx.services.vm.agent.disks": "the daemon preloads it for that rule",
     "pcsx.services.vm.agent.definition": "forecasts need the memory of a guest that never ran",
@@ -541,8 +543,9 @@ def is_outside_services(module: str) -> bool:
 def test_only_a_service_names_its_agents():
     """Add a trait to `ServiceAgent` instead. A sentence for users may name any agent."""
     agents = [agent for name in SERVICES.keys() - {"stock"} for agent in SERVICES[name].agents]
-    # The types `app` and `vm` are also words for other things.
-    names = {agent.name for agent in agents} | ({agent.type for agent in agents} - {"app", "vm"})
+    # These types are also words for other things.
+    words = {"app", "vm", "volume"}
+    names = {agent.name for agent in agents} | ({agent.type for agent in agents} - words)
     keys = {agent.key for agent in agents}
     pattern = "|".join(re.escape(agent.type) for agent in agents)
     candidates = count_by_module(re.compile(rf"""["':]({pattern})["']"""))

@@ -101,6 +101,8 @@ class PendingChange(NamedTuple):
     """The leader will validate it, and can see the parts that this user may not read."""
     is_guarded: bool = True
     """False if it does not take effect yet, or is a step of an operation that was guarded."""
+    is_on_trial: bool = False
+    """The cluster may revert it without a review, as with `--rollback` and `--confirmed`."""
     handled_codes: Set[str] = frozenset()
     """Errors that do not apply, because the command removes their cause."""
     tolerated_codes: Set[str] = frozenset()

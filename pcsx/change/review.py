@@ -24,6 +24,7 @@ from pcsx.cib.nodes import members
 from pcsx.errors import Finding, Severity
 from pcsx.services.nfs import rules as exports
 from pcsx.services.vm import rules as guests
+from pcsx.services.volume import change_rules as volumes
 
 if TYPE_CHECKING:
     from pcsx.change.impact.guard import GuardResult
@@ -56,6 +57,7 @@ SAFETY: Final = (
     ChangeRule(virtual_ips.check_node_addresses, needs_cluster=True),
     ChangeRule(regrouping.check_groups, Strictness.UNLESS_IMPORTED),
     ChangeRule(regrouping.check_uncloned_databases, needs_cluster=True),
+    ChangeRule(volumes.check_volumes),
     ChangeRule(deletions.check_deletions),
     ChangeRule(deletions.check_stranded_services, needs_cluster=True),
     ChangeRule(maintenance.check_end_of_maintenance, needs_cluster=True),
@@ -107,7 +109,8 @@ class Review:
         self.add(result.findings, Strictness.OUTAGE)
         if self.is_refused:  # then nothing moves or restarts
             self.findings = [f for f in self.findings if f.code != "interrupts-service"]
-        elif can_refuse_outage(self.change):
+        # A verification may end in a rollback, which would separate a service from its data.
+        elif can_refuse_outage(self.change) and not volumes.moves_data(self.change):
             self.unchecked = result.unchecked
 
 

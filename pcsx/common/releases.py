@@ -21,3 +21,6 @@ SCHEDULED_JOBS: Final = 7
 
 HETZNER_CLOUD: Final = 7
 """From this level on, all nodes have the agents for Hetzner Cloud."""
+
+VOLUMES: Final = 7
+"""From this level on, all nodes have the agent `ocf:pcsx:volume`, and protect its records."""

@@ -49,10 +49,11 @@ def local_data_problems(reports: Mapping[str, StartReport]) -> Iterator[Problem]
     ids = {id for report in reports.values() for id in report.get("local_data", ())}
     for id in sorted(ids):
         nodes = _nodes_with_data(reports, id)
+        directories = ",".join(_list_directories(reports, id, nodes))
         text = (
-            f"{_describe(reports, id, nodes)}. Move the data to shared storage, to DRBD (see the "
-            "recipe drbd-db) or into a database. If it is dispensable, declare that with "
-            f"{DATA}=none, or with data=none in the recipe app."
+            f"{_describe(reports, id, nodes)}. To mirror it, run the recipe app with "
+            f"data={directories} and --update. If it is dispensable, use data=none, or set "
+            f"{DATA}=none."
         )
         yield new_problem(kinds.LOCAL_DATA, text, nodes=nodes, resources=[id])
 
@@ -61,8 +62,12 @@ def _nodes_with_data(reports: Mapping[str, StartReport], id: str) -> list[str]:
     return sorted(node for node, report in reports.items() if id in report.get("local_data", ()))
 
 
+def _list_directories(reports: Mapping[str, StartReport], id: str, nodes: list[str]) -> list[str]:
+    return sorted({path for node in nodes for path in reports[node]["local_data"][id]})
+
+
 def _describe(reports: Mapping[str, StartReport], id: str, nodes: list[str]) -> str:
-    directories = sorted({path for node in nodes for path in reports[node]["local_data"][id]})
+    directories = _list_directories(reports, id, nodes)
     return (
         f"{id} keeps data in {listed(directories)} on {listed(nodes)}, which will not follow it "
         "to another node"

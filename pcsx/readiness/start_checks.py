@@ -275,7 +275,7 @@ def _build_check(
 ) -> StartCheck:
     """Return the check of *rsc* on *node*, with its dependencies sorted by what they provide."""
     addresses = []
-    mounts = []
+    mounts: list[str] = []
     links = []
     storage = []
     networks = []
@@ -294,7 +294,7 @@ def _build_check(
             case _ if rsc.agent[2] in ADDRESS_AGENTS:
                 continue  # a virtual IP needs neither files nor a database
             case Provides.MOUNT:
-                mounts.append(values.get("directory", ""))
+                mounts += (values.get("directory", ""), *values.get("directories", "").split(","))
             case Provides.LINK:
                 links.append((values.get("link", ""), values.get("target", "")))
             case Provides.STORAGE:

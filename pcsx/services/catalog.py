@@ -123,6 +123,10 @@ BUNDLED_ADDRESS_AGENTS: Final = frozenset(
 (ANNOUNCING_AGENT,) = _select(lambda agent: agent.name in BUNDLED_ADDRESS_AGENTS)
 """The agent whose action `announce` announces an address, whichever agent has added it."""
 ADDRESS_MOVERS: Final = _select(lambda agent: agent.moves_address)
+FOUNDER_PARAMETERS: Final = {
+    agent.key: agent.founder_parameter for agent in AGENTS if agent.founder_parameter
+}
+VOLUME_AGENTS: Final = _select(lambda agent: agent.is_volume)
 GUEST_AGENTS: Final = _select(lambda agent: agent.is_guest)
 DATABASE_AGENTS: Final = _select(lambda agent: agent.is_database)
 AGENTS_WITH_PEERS: Final = _select(lambda agent: agent.connects_by_node_name)

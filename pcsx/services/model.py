@@ -24,7 +24,7 @@ class Provides(Enum):
     STORAGE = auto()
     """A block device."""
     MOUNT = auto()
-    """A file system, at its parameter `directory`."""
+    """A file system, at its parameter `directory`, or at each of its `directories`."""
     LINK = auto()
     """A symbolic link, from its parameter `link` to its parameter `target`."""
     DATA = auto()
@@ -91,6 +91,10 @@ class ServiceAgent(NamedTuple):
     """Whether it has time limits of its own, so that a timeout shows that the host has stalled."""
     runs_command: bool = False
     """Whether its parameters are a command, for which the daemon creates a systemd unit."""
+    founder_parameter: str = ""
+    """The parameter with the node that a new promotable clone is promoted on first."""
+    is_volume: bool = False
+    """Whether it mounts a mirror over any directories, which is as good as running code."""
     has_protected_records: bool = False
     """Whether the attributes named after its resource decide which data is kept."""
     record_suffixes: tuple[str, ...] = ()

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Mapping
+from datetime import datetime
 from typing import NamedTuple
 
+from pcsx.cib.document import Cib
 from pcsx.pe.model import Primitive, WorkingSet
 from pcsx.status.model import PromotionWait, StatusPrimitive
 
@@ -21,3 +23,5 @@ class ServiceProblems(NamedTuple):
     """Adds `health` to its own instances among all those in the status."""
     rewrite_reason: Callable[[str], str] | None = None
     """Returns any agent's exit reason, with its own agent's unsafe advice replaced."""
+    advise_move: Callable[[Cib, datetime, str, str], str] | None = None
+    """Returns what lets a resource move to a node, or without one, to any other; "" if nothing."""

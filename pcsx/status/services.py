@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from datetime import datetime
 from typing import Final
 
+from pcsx.cib.document import Cib
 from pcsx.pe.model import Primitive, WorkingSet
 from pcsx.services.catalog import import_from_services
 from pcsx.services.model import parse_key
@@ -36,6 +38,12 @@ def add_service_health(primitives: Iterable[StatusPrimitive], work: WorkingSet) 
     for service in _SERVICES:
         if service.add_health is not None:
             service.add_health(instances, work)
+
+
+def advise_move(cib: Cib, wall: datetime, id: str, target: str) -> str:
+    """Return how to make the refused move of the resource *id* possible, or ""."""
+    advisers = (service.advise_move for service in _SERVICES if service.advise_move)
+    return next(filter(None, (advise(cib, wall, id, target) for advise in advisers)), "")
 
 
 def rewrite_reason(reason: str) -> str:

@@ -1,8 +1,8 @@
 """The agent `ocf:pcsx:facts`, with which commands such as recipes inspect a node.
 
 Its only action, `ask`, runs one function of `QUESTIONS` and prints the result as JSON. It changes
-nothing, and runs only the programs listed in this file. A client calls it through the daemon's
-request for running agents, which requires full write access.
+nothing, and runs only the programs that this file or a service lists. A client calls it through the
+daemon's request for running agents, which requires full write access.
 """
 
 from __future__ import annotations
@@ -40,7 +40,9 @@ _UNIT_PROPERTIES: Final = (
 QUERIES: Final = {
     "addresses": ("ip", "-json", "address", "show"),
     "file-system": ("blkid", "--probe", "--output", "export", "{}"),
+    "group": ("getent", "group", "{}"),
     "host": ("getent", "ahosts", "{}"),
+    "module": ("modprobe", "--dry-run", "--quiet", "{}"),
     "routes": ("ip", "-json", "route", "show", "table", "all"),
     "tag-journal": (*_JOURNAL, "--identifier={}"),
     "unit-journal": (*_JOURNAL, "--unit={}"),
@@ -200,11 +202,31 @@ def _keepalived_lines(name: str, depth: int = 0) -> Iterator[str]:
             yield " ".join(words)
 
 
-def _find_service_query(name: str) -> tuple[str, ...] | None:
-    """Return the command *name* from the services' descriptions, which most calls do not need."""
+def _make_pcsx_importable() -> None:
     root = os.path.abspath(f"{__file__}/../../../..")
     if root not in sys.path:
         sys.path.append(root)
+
+
+def inspect(request: str) -> object:
+    """Answer `FOLDER TEXT` with the function `inspect` in that service's `agent/inspection.py`."""
+    _make_pcsx_importable()
+    from importlib import import_module
+
+    from pcsx.services.catalog import SERVICES
+
+    folder, _, argument = request.partition(" ")
+    if folder not in SERVICES:
+        sys.exit(UNIMPLEMENTED)
+    try:
+        return import_module(f"pcsx.services.{folder}.agent.inspection").inspect(argument)
+    except OSError as error:
+        sys.exit(f"ocf-exit-reason:{error}")
+
+
+def _find_service_query(name: str) -> tuple[str, ...] | None:
+    """Return the command *name* from the services' descriptions, which most calls do not need."""
+    _make_pcsx_importable()
     from pcsx.services.catalog import SERVICE_QUERIES
 
     return SERVICE_QUERIES.get(name)
@@ -301,6 +323,7 @@ QUESTIONS: Final[dict[str, Callable[[str], object]]] = {
         keepalived,
         query,
         virsh,
+        inspect,
     )
 }
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection
+from dataclasses import replace
 from typing import Final, NamedTuple
 
 from pcsx.change.facts import PendingChange
@@ -63,7 +64,8 @@ def check_operation(
         rules = rules._replace(moves=Severity.INFO)
     elif Intent.MOVES in change.intent:
         rules = rules._replace(moves=None)
-    findings += impact_findings(impact, faults, rules)
+    for finding in impact_findings(impact, faults, rules):
+        findings.append(_with_advice(finding, change, rules.target))
 
     if is_partial := bool(change.base.tree.xpath(_IS_PARTIAL)):
         text = "the effect on the services is uncertain, because their state is not fully visible"
@@ -75,6 +77,16 @@ def check_operation(
     if is_partial or operation.fenced:
         findings = [as_warning(finding) for finding in findings]
     return GuardResult(findings, frozenset(id for id, _ in impact.starts.intersection(unknown)))
+
+
+def _with_advice(finding: Finding, change: PendingChange, target: str) -> Finding:
+    """Return the refusal *finding* with what its service says about making the move possible."""
+    if finding.severity is not Severity.ERROR:
+        return finding
+    from pcsx.status.services import advise_move
+
+    advice = advise_move(change.base, change.facts.wall, finding.subject, target)
+    return replace(finding, hint=f"Nothing was changed. {advice}") if advice else finding
 
 
 def _ask_for_faults(

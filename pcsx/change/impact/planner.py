@@ -31,7 +31,7 @@ from pcsx.change.impact.rehearsal import (
 )
 from pcsx.change.impact.unmanaged_dependents import BrokenOrder, broken_orders
 from pcsx.cib.document import Cib
-from pcsx.cib.edit.read import agent_of, every_parameter
+from pcsx.cib.edit.read import agent_of, every_parameter, parameters_of_agent
 from pcsx.cib.resources.health_checks import FAILS, HOLDS, RESULT_PREFIX
 from pcsx.cib.resources.stop_order import stop_orders
 from pcsx.cib.state.status import KEPT_OFF
@@ -46,6 +46,7 @@ from pcsx.pe.simulation.injections import InjectedEvents
 from pcsx.readiness.causes import find_cause
 from pcsx.readiness.parts import requires_failover
 from pcsx.readiness.replicas import can_take_over, count_needed, find_uncounted
+from pcsx.services.catalog import FOUNDER_PARAMETERS
 from pcsx.text.listing import listed
 from pcsx.values import parse_score
 
@@ -361,6 +362,7 @@ class ImpactPlanner:
         since_s = int(self._wall.timestamp())
         attributes = [f"shutdown={since_s}@{node}" for node in self._operation.stopping]
         attributes += self._promotion_scores(is_healthy=is_healthy)
+        attributes += self._founding_scores()
         if not is_healthy:
             return InjectedEvents(nodes_down=self._operation.fenced, attributes=tuple(attributes))
         failed = {failure.rsc.base_id for failure in self._now.failures}
@@ -391,6 +393,14 @@ class ImpactPlanner:
                     yield f"{new_name}=1@{node.name}"
                 elif score > 0 and new_name != name:
                     yield f"{new_name}={score}@{node.name}"
+
+    def _founding_scores(self) -> Iterator[str]:
+        """Yield the scores of new clones whose agent promotes the node that a parameter names."""
+        online = {node.name for node in self._now.nodes if node.online}
+        for agent, parameter in FOUNDER_PARAMETERS.items():
+            for id, params in parameters_of_agent(self._operation.new, agent):
+                if id not in self._now.by_base_id and params.get(parameter) in online:
+                    yield f"master-{id}=1@{params[parameter]}"
 
     def _usable_nodes(self, after: Rehearsal, faults: NodeFaults) -> dict[ServicePart, set[str]]:
         """Return the nodes of each part that is up, without the new ones that are unusable."""

@@ -44,7 +44,7 @@ def check_recovery(change: PendingChange) -> Iterator[Finding]:
             "fencing is required, but no fence device is enabled, so the cluster will not recover "
             "failed services. Create a device with pcsx stonith create"
         )
-    elif exposed := sorted(_unfenceable(after, nodes) - _unfenceable(before, nodes)):
+    elif exposed := sorted(find_unfenceable(after, nodes) - find_unfenceable(before, nodes)):
         text = f"no device can fence {listed(exposed)}, so services will not fail over from there"
     elif before.enabled and not after.enabled and len(members_of(new)) == 2:
         from pcsx.cib.resources.duplicable import read_declarations
@@ -104,7 +104,8 @@ def _lacks_devices(fencing: Devices) -> bool:
     return fencing.enabled and not fencing.devices and not fencing.watchdog_timeout_ms
 
 
-def _unfenceable(fencing: Devices, nodes: list[str]) -> set[str]:
+def find_unfenceable(fencing: Devices, nodes: list[str]) -> set[str]:
+    """Return those of the *nodes* that no device or watchdog covers, if fencing is on."""
     from pcsx.cib.nodes.fence_reach import static_names
 
     # A device without a list of hosts may be able to fence any node.

@@ -143,6 +143,10 @@ class MachineFacts:
         """Run a read-only virsh command, and return its result. *stdin* is its file argument."""
         return QueryOutput(**self._ask("virsh", json.dumps([uri, stdin, verb, *options])))
 
+    def inspect(self, folder: str, request: str) -> object:
+        """Return the JSON with which the service in *folder* answers its own kind of *request*."""
+        return self._ask("inspect", f"{folder} {request}")
+
     def output(self, name: str, argument: str = "") -> str:
         """Return the output of a query; an empty string only if its program is not installed."""
         result = self.query(name, argument)

@@ -31,10 +31,6 @@ from pcsx.shell.crm.lexer import quote
 from pcsx.text.listing import listed
 
 HINT: Final = "pcsx recipe app --help"
-_NO_MIRROR: Final = "the only value of data is none, because the recipe cannot mirror a directory"
-_DATA_HINT: Final = (
-    "Keep the data on shared storage, on DRBD (see pcsx recipe show drbd-db) or in a database."
-)
 _KILL_S: Final = 10
 """The time that a stop has left once systemd sends SIGKILL."""
 _SHELL_SYNTAX: Final = r"[|&;<]+|[12&]?>.*|.*[;&]|(\S+=)?~\w*(/.*)?|.*/[^/]*\*.*"
@@ -96,10 +92,9 @@ class ApplicationGroup(GroupPart):
     def derive(self, values: Values) -> Values:
         if values["requires"] not in ("", "nothing"):
             raise invalid_value("requires", "the only value of requires is nothing", HINT)
-        if values["data"] not in ("", "none"):
-            raise invalid_value("data", _NO_MIRROR, _DATA_HINT)
 
-        meta = {"requires": values["requires"], DATA: values["data"]}
+        data = "none" if "none" in values["data"].split(",") else ""
+        meta = {"requires": values["requires"], DATA: data}
         pairs = " ".join(f"{name}={value}" for name, value in meta.items() if value)
         return {"group_meta": f"meta {pairs}" if pairs else ""}
 

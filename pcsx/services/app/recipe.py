@@ -10,6 +10,7 @@ from pcsx.services.recipes.common_parts import ClientCheck
 from pcsx.services.recipes.recipe import Recipe
 from pcsx.services.recipes.template import Values, service_values
 from pcsx.services.virtual_ip.parts import OptionalAddress
+from pcsx.services.volume.parts import DATA_VALUES, MirroredData
 
 _VALUES: Final = f"""command=: the program and its arguments; it must stay in the foreground
     unit=: an existing systemd unit, instead of command
@@ -22,7 +23,7 @@ _VALUES: Final = f"""command=: the program and its arguments; it must stay in th
     nic=: the interface for the virtual IP
     port=: the port to check, such as 8080 or 51820/udp
     url=: the URL to check, or only its path, such as /health
-    data=: none, if the program does not need the files on its node after a failover
+{DATA_VALUES}
     requires=: nothing, if a brief second copy is harmless; it then fails over without fencing"""
 
 
@@ -35,7 +36,10 @@ RECIPE: Final = Recipe(
     "app",
     "Your own program, from a command or a systemd unit",
     service_values(_VALUES),
-    parts=(ApplicationGroup(OptionalAddress(HINT), ApplicationServer(ClientCheck(HINT))),),
+    parts=(
+        ApplicationGroup(OptionalAddress(HINT), ApplicationServer(ClientCheck(HINT))),
+        MirroredData(),
+    ),
     advice=_advice,
     shows_template=False,
     is_declarative=True,

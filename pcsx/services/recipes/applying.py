@@ -11,7 +11,7 @@ from pcsx.cib.editable import unseal
 from pcsx.errors import Failed, Finding, Refused, Severity
 from pcsx.protocol import RingStatus
 from pcsx.readiness.check_results import PORT_IN_USE
-from pcsx.services.recipes.coming_up import ComingUp
+from pcsx.services.recipes.coming_up import ComingUp, Replicas
 from pcsx.services.recipes.existing_servers import check_added_servers, find_existing_servers
 from pcsx.services.recipes.recipe import Recipe, defined_in
 from pcsx.services.recipes.renames import check_renamed_groups
@@ -58,14 +58,17 @@ class RecipeRun:
         self._run.judge(check_renamed_groups(text, self._session.base))
         self._build_change(text, existing)
 
+        # A deleted service may have left its storage behind.
+        is_new = self._values["id"] not in existing if self._recipe.is_declarative else not existing
+
         if self._is_live_service:
-            self._check_prerequisites(is_new=not existing)
+            self._check_prerequisites(is_new=is_new)
             if self._session.changed:
                 self._check_readiness(names)
         self._judge_findings()
 
         self._commit(names)
-        if not existing:
+        if is_new:
             self._print_advice()
 
     @property
@@ -184,9 +187,13 @@ class RecipeRun:
         if is_awaited:
             if run.changed:
                 run.mark_acted()
-            ComingUp(run, names).wait()
+            ComingUp(run, names, self._find_awaited).wait()
             if run.changed and self._recipe.may_keep_local_data:
                 run.judge(local_data_findings(names))
+
+    def _find_awaited(self, replicas: Replicas) -> list[str]:
+        parts = self._recipe.all_parts
+        return [line for part in parts for line in part.awaited(self._values, replicas)]
 
     def _print_advice(self) -> None:
         is_created = self._run.changed and not (self._is_adoption or self._run.flag("dry-run"))

@@ -6,12 +6,12 @@ A service is up when its resources are running, its clones are promoted, and its
 from __future__ import annotations
 
 import time
-from collections.abc import Collection, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import suppress
 from typing import Final
 
 from pcsx.agents.invoke import unit_of_resource
-from pcsx.common.health import STABLE_S
+from pcsx.common.health import STABLE_S, ReplicaState
 from pcsx.errors import Failed, PcsxError, TimedOut
 from pcsx.pe.model import Clone, Primitive, Role
 from pcsx.protocol import GetStatus, WaitIdle
@@ -24,6 +24,9 @@ from pcsx.shell.nodes.checks import try_checks
 from pcsx.shell.output.running import read_now
 from pcsx.shell.procedures.clients import find_unreached
 from pcsx.shell.sources.live import LiveSource, fail_counts
+from pcsx.status.model import DaemonNode
+
+Replicas = dict[str, list[ReplicaState]]
 
 POLL_INTERVAL_S: Final = 0.5
 STALL_TIMEOUT_S: Final = 120.0
@@ -31,9 +34,19 @@ STALL_TIMEOUT_S: Final = 120.0
 
 
 class ComingUp:
-    """Waits for the top-level resources *ids*, which the command *run* has committed."""
+    """Waits for the top-level resources *ids*, which the command *run* has committed.
 
-    def __init__(self, run: Run, ids: Collection[str]) -> None:
+    *find_awaited* returns what else is missing, from the states of the replicas.
+    """
+
+    def __init__(
+        self,
+        run: Run,
+        ids: Collection[str],
+        find_awaited: Callable[[Replicas], list[str]] = lambda _replicas: [],
+    ) -> None:
+        self._find_awaited = find_awaited
+        self._replicas: Replicas = {}
         self._run = run
         self._ids = ids
         self._wait_s = run.wait_s or WAIT_S
@@ -67,6 +80,7 @@ class ComingUp:
         earlier_fail_count = self._fail_count
         while True:
             pending = self._unpromoted() or list(self._failing_checks())
+            pending += self._find_awaited(self._replicas)
             self._poll()
             if self._fail_count > earlier_fail_count:
                 raise Failed("\n".join(["the service has failed", *pending]), "pcsx status")
@@ -114,6 +128,8 @@ class ComingUp:
 
         nodes = source.call(GetStatus())["nodes"]
         health = {node["name"]: node.get("agent_health", {}) for node in nodes}
+        self._replicas = _list_replicas(nodes)
+
         for instance in self._instances:
             id = instance.base_id
             node = instance.active[0].name
@@ -166,3 +182,11 @@ class ComingUp:
         if now_s - self._last_progress_s >= STALL_TIMEOUT_S:
             raise Failed("\n".join(pending), hint)
         time.sleep(POLL_INTERVAL_S / 5)
+
+
+def _list_replicas(nodes: Iterable[DaemonNode]) -> Replicas:
+    replicas: Replicas = {}
+    for node in nodes:
+        for id, fields in node.get("health_fields", {}).items():
+            replicas.setdefault(id, []).append(fields.get("replica", {}))
+    return replicas

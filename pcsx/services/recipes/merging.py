@@ -33,7 +33,7 @@ def merge_with_existing(
             require_update(run, name, present, desired)
 
     # What the parts have pruned is not among the existing elements, but is an update too.
-    if recipe.is_declarative:
+    if recipe.is_declarative and values["id"] in existing:
         require_update(run, values["id"], present, desired)
     return desired
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from pcsx.cib.document import Cib
+from pcsx.common.health import ReplicaState
 from pcsx.errors import Finding
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
@@ -38,7 +39,10 @@ class RecipePart:
         return {}
 
     def gather(self, values: Values, cib: Cib | None, nodes: Sequence[MachineFacts]) -> Gathered:
-        """Return what it reads from the configuration and the nodes. A preview has no *cib*."""
+        """Return what it reads from the configuration and the nodes. A preview has no *cib*.
+
+        *values* include what the earlier parts have returned.
+        """
         return {}, []
 
     def derive(self, values: Values) -> Values:
@@ -71,6 +75,10 @@ class RecipePart:
     def conflicts(self, values: Values, nodes: Sequence[MachineFacts]) -> Iterable[str]:
         """Return the errors that only a comparison of the nodes shows."""
         return ()
+
+    def awaited(self, values: Values, replicas: Mapping[str, Sequence[ReplicaState]]) -> list[str]:
+        """Return what `--wait` still waits for, given what each primitive's instances report."""
+        return []
 
 
 class AddressPart(RecipePart):

@@ -30,6 +30,23 @@ def _differences(values_by_node: Mapping[str, Values]) -> Iterator[tuple[str, st
             yield name, f"the nodes differ in {name}: {values}"
 
 
+def findings_of_unmet(id: str, unmet_by_node: Mapping[str, list[Unmet]]) -> Iterator[Finding]:
+    """Yield one finding for all nodes that lack the same prerequisite of the service *id*."""
+    nodes_by_unmet: dict[Unmet, list[str]] = {}
+    for node, unmet_needs in unmet_by_node.items():
+        for unmet in dict.fromkeys(unmet_needs):
+            nodes_by_unmet.setdefault(unmet, []).append(node)
+
+    for unmet, nodes in nodes_by_unmet.items():
+        text = f"on {listed(nodes)}, {unmet.text}"
+        commands = "".join(f"\n    {line}" for line in unmet.fix.splitlines())
+        hint = f"Run on {', '.join(nodes)}:{commands}" if commands else ""
+        if unmet.is_risk:
+            yield Finding.warning("start-risk", id, f"{text}. {hint}" if hint else text)
+        else:
+            yield Finding.error("cannot-start", id, text, hint=hint, force="cannot-start")
+
+
 class NodeSurvey:
     """Runs the checks of one *recipe* on *nodes*. A node that does not respond is an error."""
 
@@ -89,7 +106,7 @@ class NodeSurvey:
         variables: dict[str, str] = {}
         findings: list[Finding] = []
         for part in self._recipe.all_parts:
-            part_variables, part_findings = part.gather(values, cib, self._nodes)
+            part_variables, part_findings = part.gather({**values, **variables}, cib, self._nodes)
             variables |= part_variables
             findings += part_findings
         return variables, findings
@@ -102,21 +119,9 @@ class NodeSurvey:
         # `nodes` may have come from a default
         if selected := [name.lower() for name in nodes_in(values)]:
             self._nodes = [node for node in self._nodes if node.name.lower() in selected]
-        nodes_by_unmet: dict[Unmet, list[str]] = {}
-        for node, unmet_needs in self._query_all(partial(self._unmet, values, serving)).items():
-            for unmet in dict.fromkeys(unmet_needs):
-                nodes_by_unmet.setdefault(unmet, []).append(node)
-        id = values["id"]
-        for unmet, nodes in nodes_by_unmet.items():
-            text = f"on {listed(nodes)}, {unmet.text}"
-            node_list = ", ".join(nodes)
-            commands = "".join(f"\n    {line}" for line in unmet.fix.splitlines())
-            hint = f"Run on {node_list}:{commands}" if commands else ""
-            if unmet.is_risk:
-                yield Finding.warning("start-risk", id, f"{text}. {hint}" if hint else text)
-            else:
-                yield Finding.error("cannot-start", id, text, hint=hint, force="cannot-start")
 
+        unmet_by_node = self._query_all(partial(self._unmet, values, serving))
+        yield from findings_of_unmet(values["id"], unmet_by_node)
         yield from self._mismatches(values)
         yield from self._conflicts(values)
         yield from self.unanswered()

@@ -41,8 +41,12 @@ def keep_tuning(present: Cib, desired: Cib, id: str) -> Cib:
 def _list_derived_timeouts(present: Cib, desired: Cib, id: str) -> set[str]:
     """Return the operations that might time out with less than the recipe's new timeout."""
     names = {"migrate_to"}  # it grows with the guest's memory
-    old, new = (every_parameter(cib, id).get("stop_timeout") for cib in (present, desired))
-    return names if old == new else names | {"stop"}
+    old = every_parameter(present, id)
+    new = every_parameter(desired, id)
+    for parameter, operation in (("stop_timeout", "stop"), ("directories", "promote")):
+        if old.get(parameter) != new.get(parameter):
+            names.add(operation)
+    return names
 
 
 def _keep_operations(current: tree.Element, target: tree.Element, derived: set[str]) -> None:

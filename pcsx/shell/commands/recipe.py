@@ -112,6 +112,7 @@ def run_app(run: Run, words: list[str]) -> None:
     user=, directory=, env_file=    how to run the command
     ip=ADDRESS                      a virtual IP that moves with it
     port=N, url=/PATH               what the health check connects to
+    data=DIR[,DIR]                  mirror these directories, so that they follow it
     data=none                       the files that it writes on its node are dispensable
 
     `pcsx recipe show app` lists all values. Running the same command again has no effect. To change

@@ -44,6 +44,15 @@ levels.
 ambiguous-word: The abbreviation matches several commands. Type more letters.
 drbd-fence-deleted: The change deletes a constraint with which DRBD keeps outdated data from being \
 promoted. DRBD removes it after the resynchronization.
+data-differs: The nodes have different data in a directory that is to be moved onto a volume. \
+Choose one with source=. The others keep theirs as DIRECTORY.before-pcsx.
+volume-in-use: The change would separate a service from its data. To go back to plain directories, \
+run pcsx volume release.
+volume-kept: A service or its volume was deleted, but the data is kept. The message says where.
+volume-outdated: The volume was released, so its data is older than that in the plain directories.
+volume-invalid: A volume's parameters are invalid, or conflict with another volume's.
+volume-size: The data does not fit on the volume, or the volume on a node. Volumes cannot shrink.
+volume-fencing: A volume needs fencing that works. Two nodes also need a witness or a fence device.
 dry-run: The effect of this command cannot be predicted, so it does not support --dry-run.
 deprecated: This form of the command still works, but is deprecated. The message shows the new \
 form.

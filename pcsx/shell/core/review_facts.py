@@ -46,8 +46,27 @@ def pending_change(
         is_checked_by_leader=is_committed and origin is not Origin.TEXT,
         # The intermediate states of a working copy never take effect.
         is_guarded=guarded and not isinstance(run.source, MemorySource),
+        is_on_trial=bool(run.rollback_s or run.confirm_s),
         handled_codes=run.accepted,
     )
+
+
+def ask_nodes(
+    nodes: Collection[str], question: Callable[[MachineFacts], T]
+) -> dict[str, T | PcsxError]:
+    """Return each node's answer to *question*, or the reason why it has none."""
+    from concurrent.futures import ThreadPoolExecutor
+
+    from pcsx.shell.agents.machine_facts import facts_of
+
+    def ask(node: str) -> T | PcsxError:
+        try:
+            return question(facts_of(node))
+        except PcsxError as error:
+            return error
+
+    with ThreadPoolExecutor(16) as threads:
+        return dict(zip(nodes, threads.map(ask, nodes), strict=True))
 
 
 class _RunFacts:
@@ -86,18 +105,7 @@ class _RunFacts:
     def ask_nodes(
         self, nodes: Collection[str], question: Callable[[MachineFacts], T]
     ) -> dict[str, T | PcsxError]:
-        from concurrent.futures import ThreadPoolExecutor
-
-        from pcsx.shell.agents.machine_facts import facts_of
-
-        def ask(node: str) -> T | PcsxError:
-            try:
-                return question(facts_of(node))
-            except PcsxError as error:
-                return error
-
-        with ThreadPoolExecutor(16) as threads:
-            return dict(zip(nodes, threads.map(ask, nodes), strict=True))
+        return ask_nodes(nodes, question)
 
     def check_starts(self, cib: Cib, resources: Collection[str]) -> Precheck:
         from pcsx.shell.agents.precheck import check_starts

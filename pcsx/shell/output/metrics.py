@@ -15,6 +15,8 @@ from typing import TYPE_CHECKING, Final
 from pcsx.cib.edit.procedures import DRAINING, FAILED, REBOOTING, RETURNING, RUNNING
 from pcsx.readiness.assessment import ANSWERS
 from pcsx.readiness.model import Readiness
+from pcsx.services.catalog import VOLUME_AGENTS
+from pcsx.services.model import parse_key
 from pcsx.status.model import (
     FailedDrill,
     FencingCase,
@@ -94,6 +96,7 @@ def _lines(
         (({"node": node["name"]}, node["running"]) for node in value["nodes"]),
     )
     yield from _resource_metrics(list(leaves(value["resources"])))
+    yield from _volume_metrics(leaves(value["resources"]))
 
     failures: dict[tuple[str, str], int] = {}
     for failure in value["failures"]:
@@ -274,6 +277,42 @@ def _resource_metrics(primitives: Sequence[StatusPrimitive]) -> Iterator[str]:
             f"Whether a resource is {word}.",
             (({"resource": id}, combine(flags)) for id, flags in by_name.items()),
         )
+
+
+def _volume_metrics(primitives: Iterable[StatusPrimitive]) -> Iterator[str]:
+    """Yield what the instances of volumes report. The space is known only while one is mounted."""
+    copies: dict[str, int] = {}
+    current: list[Sample] = []
+    resyncs: dict[str, float] = {}
+    sizes: dict[str, int] = {}
+    free: dict[str, int] = {}
+    for resource in primitives:
+        id = resource["name"]
+        replica = resource.get("replica", {})
+        if parse_key(resource["agent"]) in VOLUME_AGENTS:
+            copies[id] = copies.get(id, 0) + bool(replica.get("is_current"))
+        if (state := replica.get("volume")) is None:
+            continue
+
+        labels = {"resource": id, "node": resource["nodes"][0], "role": state["role"]}
+        current.append((labels, bool(replica.get("is_current"))))
+        if state["resync_percent"] is not None:
+            resyncs[id] = state["resync_percent"] / 100
+        if state["size_bytes"] is not None and state["free_bytes"] is not None:
+            sizes[id] = state["size_bytes"]
+            free[id] = state["free_bytes"]
+
+    if not copies:
+        return
+    yield from family("pcsx_volume_copy_current", "Whether a node's copy is up to date.", current)
+    for metric, help, numbers in (
+        ("current_copies", "The number of up-to-date copies of a volume on running nodes.", copies),
+        ("resync_ratio", "The progress of a resynchronization that is under way.", resyncs),
+        ("size_bytes", "The size of a volume's file system.", sizes),
+        ("free_bytes", "The free space on a volume.", free),
+    ):
+        samples = (({"resource": id}, number) for id, number in numbers.items())
+        yield from family(f"pcsx_volume_{metric}", help, samples)
 
 
 def _fencing_metrics(nodes: Sequence[StatusNode], fencings: Sequence[FencingCase]) -> Iterator[str]:

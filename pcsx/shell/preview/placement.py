@@ -59,6 +59,11 @@ def check_move(
         raise Failed(f"'{id}' would not run on any other node", f"pcsx why {id}")
     node = node or nodes[0]
     if node not in nodes:
+        from pcsx.status.services import advise_move  # slow to load
+
+        if advice := advise_move(cib, wall, id, node):
+            raise Failed(f"'{id}' cannot run on {node} yet", advice)
+
         # The resource may follow a primary, whose move is what the scheduler refuses.
         reasons = schedule(moved, wall).reasons
         is_stale = any(reason.why is Why.STALE_COPY and reason.node == node for reason in reasons)

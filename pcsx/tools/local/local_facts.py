@@ -41,7 +41,6 @@ _QUERIES: Final = {
     "rpm-files": ("rpm", "--query", "--list", "--file", "--", "{}"),
     "tagged-device": ("findfs", "{}"),
     "read-only": ("blockdev", "--getro", "{}"),
-    "module": ("modprobe", "--dry-run", "--quiet", "{}"),
 }
 
 

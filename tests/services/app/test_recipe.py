@@ -176,13 +176,6 @@ def test_data_none_is_stored_and_an_update_without_it_removes_it(shell: Shell):
     assert shell.cib.tree.find(path) is None
 
 
-def test_data_directory_is_refused(shell: Shell):
-    before = shell.cib
-    refused = shell(f"{FULL} data=/var/lib/shop --json")
-    assert refused.status and "cannot mirror a directory" in str(refused.json)
-    assert shell.cib == before
-
-
 @pytest.mark.parametrize(
     "arguments",
     ['"$PORT"', "$HOME/data", "~/data", "--dir=~/x", "--port=${P}", "`id`", "$(id)", "/a/*.conf"],

@@ -1,0 +1,41 @@
+"""Refuse the changes that would leave a service on empty, sealed or outdated directories.
+
+Every change is reviewed with this module, so the rules are loaded only if there is a volume.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from pcsx.change.facts import PendingChange
+from pcsx.errors import Finding
+from pcsx.services.volume.service import AGENT, RECORD_PREFIX
+
+_TRACES = (
+    f"configuration/resources//primitive[@type='{AGENT.type}']"
+    f" | configuration/crm_config//nvpair[starts-with(@name, '{RECORD_PREFIX}')]"
+)
+
+
+def check_volumes(change: PendingChange) -> Iterable[Finding]:
+    """Return the findings on what *change* does to volumes and their services."""
+    if not _concerns_volumes(change):
+        return ()
+
+    from pcsx.services.volume.review import VolumeReview
+
+    return VolumeReview(change).list_findings()
+
+
+def moves_data(change: PendingChange) -> bool:
+    """Return whether *change* moves a directory onto a volume, so that it cannot be reverted."""
+    if not _concerns_volumes(change):
+        return False
+
+    from pcsx.services.volume.review import VolumeReview
+
+    return bool(VolumeReview(change).list_moved())
+
+
+def _concerns_volumes(change: PendingChange) -> bool:
+    return any(cib.tree.xpath(_TRACES) for cib in (change.base, change.new))

@@ -1,0 +1,29 @@
+"""The `volume` command group. Its subcommands are in the other modules of this package."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from pcsx.shell.core.words import CommandGroup
+
+command = CommandGroup(
+    "volume",
+    """Operate the mirrored data of a service that was created with `pcsx recipe app ... data=DIR`.
+
+    ID is the service or its volume. You can omit it if the cluster has only one volume.
+
+    \b
+    Example:
+        pcsx volume status
+    """,
+    default="status",
+)
+
+MODULES: Final = {
+    ".status": "status",
+    ".copies": "grow relocate promote",
+    ".release": "release",
+}
+"""An optional index of the subcommands in each module, so that only one has to be imported."""
+
+command.add_package(str(__package__), MODULES)

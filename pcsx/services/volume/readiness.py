@@ -1,0 +1,89 @@
+"""Check whether a node could hold a copy of a volume, and whether the service could read it."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from typing import Final, NamedTuple
+
+from pcsx.readiness.machine import needs
+from pcsx.readiness.machine.facts import MachineFacts
+from pcsx.readiness.machine.needs import Unmet
+from pcsx.readiness.machine.service_checks import Params, ServiceChecks
+from pcsx.readiness.start_checks import StartCheck
+from pcsx.services.volume.service import AGENT
+
+
+class OwnerKind(NamedTuple):
+    """Users or groups, whose numbers the meta attribute *attribute* lists as `NAME:NUMBER,...`."""
+
+    attribute: str
+    noun: str
+    """It is also the name of the query that looks one up."""
+    number: str
+    change_owner: str
+
+
+USERS: Final = OwnerKind("pcsx-users", "user", "UID", "chown")
+GROUPS: Final = OwnerKind("pcsx-groups", "group", "GID", "chgrp")
+
+
+def parse_owners(text: str) -> dict[str, int]:
+    """Return the numbers in an `OwnerKind.attribute`, by name."""
+    pairs = (re.fullmatch(r"(\w[\w.@-]*):([0-9]{1,10})", entry) for entry in text.split(","))
+    return {pair[1]: int(pair[2]) for pair in pairs if pair}
+
+
+def look_up(node: MachineFacts, kind: OwnerKind, key: str) -> tuple[str, int] | None:
+    """Return the name and the number of the user or group with the name or number *key*."""
+    entry = re.match(r"([^:]+):[^:]*:([0-9]+):", node.query(kind.noun, key).out)
+    return (entry[1], int(entry[2])) if entry else None
+
+
+def check_software(node: MachineFacts) -> Iterator[Unmet]:
+    """Require DRBD's programs, and the DRBD that comes with the kernel."""
+    yield from needs.program(node, "drbdadm", needs.install(node, "drbd-utils"))
+    yield from needs.program(node, "mkfs.ext4", needs.install(node, "e2fsprogs"))
+
+    version = re.match(r"version: (\S+)", node.text("/proc/drbd"))
+    if version and not version[1].startswith("8.4."):
+        yield Unmet(f"DRBD {version[1]} is loaded, but volumes need the kernel's own DRBD 8.4")
+    elif not version and node.query("module", "drbd").status:
+        yield Unmet(
+            "the running kernel has no DRBD module. Debian's kernels have one, and Ubuntu's in "
+            "linux-modules-extra; after a kernel upgrade, reboot"
+        )
+
+
+def check_owners(node: MachineFacts, kind: OwnerKind, owners: Mapping[str, int]) -> Iterator[Unmet]:
+    """Require that the *owners* of the data have the same numbers here, if they exist."""
+    for name, wanted in owners.items():
+        account = look_up(node, kind, name)
+        if account is None or account[1] == wanted:
+            continue
+
+        text = f"the {kind.noun} {name} has {kind.number} {account[1]}, but its data has {wanted}"
+        option = kind.number.lower()
+        fix = (
+            f"{kind.noun}mod --{option} {wanted} {name}\n"
+            f"find / -xdev -{option} {account[1]} -exec {kind.change_owner} -h {name} {{}} +"
+        )
+        if holder := look_up(node, kind, str(wanted)):
+            text += (
+                f", which is {holder[0]}'s here. Give {name} the same unused {kind.number} on all "
+                "nodes, and change the owner of its files"
+            )
+            fix = ""
+        yield Unmet(text, fix, is_policy=True)
+
+
+def _check_volume(check: StartCheck, _params: Params, node: MachineFacts) -> Iterator[Unmet]:
+    yield from check_software(node)
+
+    meta = dict(check.meta)
+    for kind in (USERS, GROUPS):
+        owners = parse_owners(meta.get(kind.attribute, ""))
+        yield from needs.as_risks(check_owners(node, kind, owners))
+
+
+CHECKS: Final = ServiceChecks(needs={AGENT.name: _check_volume})
