@@ -2,7 +2,7 @@
 function __pcsx_words
     switch "$argv"
         case ''
-            printf '%s\n' 'acl	Control who can read and change the configuration.' 'agent	List and describe agents, and validate parameters.' 'alert	Send mail, call webhooks or run scripts on events.' 'apply	Make the configuration match a file.' 'booth	Configure the booth ticket manager.' 'cib	Work on shadow configurations.' 'cluster	Set up, start and stop the cluster; add and remove nodes.' 'compat	Make pcsx available under the names of pcs, crm and Pacemaker\'s tools.' 'completion	Print the completion script for a shell.' 'config	Show, back up, load and compare the configuration.' 'configure	Edit the configuration in crm syntax.' 'constraint	Manage location, order and colocation constraints.' 'corosync	Support programs that were built for Corosync.' 'daemon	Run the cluster daemon in the foreground.' 'demo	Start a demo cluster on this machine, and watch a failover.' 'diff	Compare two versions of the configuration.' 'dr	Record the disaster recovery site.' 'drill	Test failover: move each service to each node and back.' 'group	Send messages to process groups.' 'hetzner	Fence nodes and move addresses on Hetzner Cloud (experimental).' 'history	Show changes, failures, fencing events and moves.' 'install-unit	Install the standalone binary and the systemd units.' 'lock	Hold a cluster-wide lock while a command runs.' 'logs	Show the logs of a resource.' 'maintenance	Put resources or nodes into maintenance mode.' 'metrics	Print or serve Prometheus metrics.' 'monitor	Show the status, updated live.' 'node	Drain nodes for maintenance; run rolling updates.' 'panic	Report a kernel panic from the crash kernel.' 'postgresql	Configure, restart and repair a PostgreSQL database.' 'property	Show and set cluster-wide options.' 'quorum	Show and configure quorum and the witness.' 'recipe	Set up your own program, a web server or a database.' 'redo	Reapply a change that was undone.' 'report	Collect logs and state in one file.' 'resource	Create, change, move and delete resources; add health checks.' 'ring	Show the connections between the nodes.' 'rule	Test rules, and show when their results change.' 'sam	Run a program and restart it when it fails.' 'shell	Open the interactive shell, with completion.' 'simulate	Show what the cluster would do.' 'status	Show problems, nodes, resources and failover readiness.' 'stonith	Configure fencing (STONITH); fence a node.' 'store	Read and write values in the cluster-wide key-value store.' 'tag	Tag sets of resources.' 'ticket	Grant and revoke tickets at this site.' 'transition	Show, draw and replay past scheduler decisions.' 'undo	Undo a configuration change.' 'vm	Show and change the definitions of virtual machines.' 'web	Open the web UI.' 'why	Explain why a resource is running on a node, or why it is stopped.' 'witness	Run a witness, which provides a tie-breaking vote.'
+            printf '%s\n' 'acl	Control who can read and change the configuration.' 'agent	List and describe agents, and validate parameters.' 'alert	Send mail, call webhooks or run scripts on events.' 'apply	Make the configuration match a file.' 'booth	Configure the booth ticket manager.' 'cib	Work on shadow configurations.' 'cluster	Set up, start and stop the cluster; add and remove nodes.' 'compat	Make pcsx available under the names of pcs, crm and Pacemaker\'s tools.' 'completion	Print the completion script for a shell.' 'config	Show, back up, load and compare the configuration.' 'configure	Edit the configuration in crm syntax.' 'constraint	Manage location, order and colocation constraints.' 'corosync	Support programs that were built for Corosync.' 'daemon	Run the cluster daemon in the foreground.' 'demo	Start a demo cluster on this machine, and watch a failover.' 'diff	Compare two versions of the configuration.' 'dr	Record the disaster recovery site.' 'drill	Test failover: move each service to each node and back.' 'group	Send messages to process groups.' 'hetzner	Fence nodes and move addresses on Hetzner Cloud (experimental).' 'history	Show changes, failures, fencing events and moves.' 'install-unit	Install the standalone binary and the systemd units.' 'lock	Hold a cluster-wide lock while a command runs.' 'logs	Show the logs of a resource.' 'maintenance	Put resources or nodes into maintenance mode.' 'metrics	Print or serve Prometheus metrics.' 'monitor	Show the status, updated live.' 'node	Drain nodes for maintenance; run rolling updates.' 'panic	Report a kernel panic from the crash kernel.' 'postgresql	Configure, restart and repair a PostgreSQL database.' 'property	Show and set cluster-wide options.' 'quorum	Show and configure quorum and the witness.' 'recipe	Set up your own program, a web server or a database.' 'redo	Reapply a change that was undone.' 'report	Collect logs and state in one file.' 'resource	Create, change, move and delete resources; add health checks.' 'ring	Show the connections between the nodes.' 'rule	Test rules, and show when their results change.' 'sam	Run a program and restart it when it fails.' 'shell	Open the interactive shell, with completion.' 'simulate	Show what the cluster would do.' 'status	Show problems, nodes, resources and failover readiness.' 'stonith	Configure fencing (STONITH); fence a node.' 'store	Read and write values in the cluster-wide key-value store.' 'tag	Tag sets of resources.' 'ticket	Grant and revoke tickets at this site.' 'transition	Show, draw and replay past scheduler decisions.' 'undo	Undo a configuration change.' 'vm	Show and change the definitions of virtual machines.' 'volume	Operate the mirrored data of a service.' 'web	Open the web UI.' 'why	Explain why a resource is running on a node, or why it is stopped.' 'witness	Run a witness, which provides a tie-breaking vote.'
         case 'acl'
             printf '%s\n' 'can	Check whether a user can read or change the elements that match an XPath expression.' 'config	Show roles, users and groups, and whether access control is enabled.' 'disable	Disable access control.' 'enable	Enable access control.' 'group	Create and delete ACL groups.' 'permission	Add and delete the permissions of roles.' 'role	Create, delete, assign and unassign roles.' 'user	Create and delete ACL users.'
         case 'acl can'
@@ -395,6 +395,8 @@ function __pcsx_words
             printf '%s\n' 'graph	Draw the actions of a transition and their dependencies.' 'list	List the transitions stored on this node and on the DC, newest first.' 'replay	Replay a transition from its stored input, and compare the results byte for byte.' 'show	Show a transition\'s actions in order, with the reason for each.'
         case 'vm'
             printf '%s\n' 'convert	Convert VirtualDomain resources to the ocf:pcsx:vm agent.' 'define	Replace the domain XML of a guest.' 'show	Print the domain XML that is used to start a guest.'
+        case 'volume'
+            printf '%s\n' 'grow	Enlarge a volume while its service is running.' 'promote	Serve a stale copy, and lose the writes that only the other copy has.' 'release	Turn a volume back into plain directories, on the node where it is mounted.' 'relocate	Bring the standby copy to NODE, so that the service can move there.' 'status	Show where the copies are, the free space, and the original directories that are kept.'
     end
 end
 
@@ -738,6 +740,8 @@ function __pcsx_options
             printf '%s\n' '--full	Also explain the resources that did not change.'
         case 'vm show'
             printf '%s\n' '--show-secrets	Show passwords in clear text.'
+        case 'volume promote'
+            printf '%s\n' '--accept-loss	Promote the copy, although it lacks the latest writes.'
         case 'web'
             printf '%s\n' '--listen=	Listen on this address instead of 127.0.0.1:5480. Remote connections use TLS.' '--read-only	Do not allow changes.' '--wall	Serve a read-only wall display with a permanent link.'
         case 'why'
@@ -1219,6 +1223,10 @@ function __pcsx_kinds
             printf '%s\n' 'bundle' 'clone' 'device' 'group' 'primitive' 'tag'
         case 'undo'
             printf '%s\n' 'reply'
+        case 'volume promote'
+            printf '%s\n' 'node'
+        case 'volume relocate'
+            printf '%s\n' 'node'
         case 'why'
             printf '%s\n' 'reply'
     end
@@ -2247,6 +2255,18 @@ function __pcsx_is
         case 'vm define'
             printf '%s\n' open
         case 'vm show'
+            printf '%s\n' open
+        case 'volume'
+            printf '%s\n' open
+        case 'volume grow'
+            printf '%s\n' open
+        case 'volume promote'
+            printf '%s\n' open
+        case 'volume release'
+            printf '%s\n' open
+        case 'volume relocate'
+            printf '%s\n' open
+        case 'volume status'
             printf '%s\n' open
         case 'web'
             printf '%s\n' open
