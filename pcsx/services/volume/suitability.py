@@ -28,7 +28,7 @@ def inspect_node(
     program: str = "",
     device: str = "",
 ) -> NodeInspection:
-    """Return what *node* has; see `InspectionRequest`. Raise a `PcsxError` if it does not answer."""
+    """Return the answer of *node* to an `InspectionRequest`, or raise a `PcsxError`."""
     request = InspectionRequest(
         directories=list(directories), measured=list(measured), program=program, device=device
     )
