@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
@@ -59,6 +60,13 @@ class AgentModel:
     def delay_ms(self, call: AgentCall) -> int:
         """Return how much longer than usual *call* takes. It is asked once, at the usual end."""
         return 0
+
+    def take_over(self, call: AgentCall, finish: Callable[[Exit], None]) -> bool:
+        """Return whether this model carries out *call* over time, and then calls *finish*."""
+        return False
+
+    def power_off(self, machine: Machine) -> None:
+        """Observe that *machine* has lost its power."""
 
     def result(self, call: AgentCall) -> Exit | None:
         """Carry out *call* and return its exit, or return None to leave it to the next model."""

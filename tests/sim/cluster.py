@@ -477,6 +477,8 @@ class Cluster(Provisioning):
         machine.saved_attributes = ""
         machine.start_records.clear()
         self._end_daemon(machine)
+        for model in self.agent_models:
+            model.power_off(machine)
 
         for resource, guest in self.guests.items():
             if guest.id == id:  # what ran as the resource has ended
@@ -1060,6 +1062,9 @@ class Cluster(Provisioning):
         child = call.child
         invocation = call.invocation
         if child not in machine.children:
+            return
+        finish = partial(self._child_exited, machine, child)
+        if any(model.take_over(call, finish) for model in self.agent_models):
             return
         if is_of_switch(invocation):
             exit = self.switch.run(machine, invocation)

@@ -6,7 +6,7 @@ service is running.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING
 
 from pcsx.daemon.controller.held_actions import held_resources_of
@@ -34,6 +34,8 @@ class ServiceJudge:
         """The state that each operation ends, and the resource that needs this state."""
         self.calls: list[tuple[str, ActionOrder]] = []
         """Each operation that a DC has ordered on a cluster node, with the machine's name."""
+        self.more_shortfalls: list[Callable[[], str]] = []
+        """What else must have recovered. Each returns what has not, or ""."""
 
     def check_call(self, call: AgentCall) -> None:
         """Judge *call* as it begins. A service may touch its data before its start has ended."""
@@ -92,7 +94,7 @@ class ServiceJudge:
             states = list(cluster.inside().values())
             if len(states) != int(replicas) or "promoted" not in states:
                 return f"the bundle is running {cluster.inside()}"
-        return ""
+        return next(filter(None, (find() for find in self.more_shortfalls)), "")
 
     def _primaries(self, resource: str) -> set[str]:
         return {machine.name for machine in self._cluster.promoted(resource)}

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-from tests.sim import cluster_faults, fence_races, gray_failures, hand_moves, roles
+from tests.sim import cluster_faults, fence_races, gray_failures, hand_moves, roles, volumes
 from tests.sim.administrators import DEEDS, Administrators, administrators_of
 from tests.sim.cluster_faults import Scene
 from tests.sim.swarm import service_faults, watchdog_faults
@@ -25,6 +25,7 @@ _CARRIER: Final = (*REMOTE_OR_GUEST, "bundle")
 _ROLES: Final = ("promotable",)
 _MONITOR: Final = ("monitor",)
 _TICKET: Final = ("ticket",)
+_VOLUME: Final = ("volume",)
 _WATCHDOG: Final = ("watchdog",)
 
 
@@ -132,6 +133,14 @@ FAULTS: Final = (
     _fault(roles.restart_in_operation, _ROLES, FENCING, share=0.6),
     _fault(roles.new_view_in_operation, _ROLES, share=0.6),
     _fault(roles.delete_in_restart, _ROLES, FENCING, share=0.6),
+
+    # --- volumes
+    _fault(volumes.cut_mirror, _VOLUME, share=0.3),
+    _fault(volumes.cut_mirror_and_crash, _VOLUME, share=0.3),
+    _fault(volumes.fail_copy, _VOLUME, share=0.2, needs_cleanup=True),
+    _fault(volumes.erase_copy, _VOLUME, share=0.2),
+    _fault(volumes.relocate_copy, _VOLUME, share=0.2),
+    _fault(volumes.delete_record, _VOLUME, share=0.1),
 
     # --- operators who use the API
     _fault(cluster_faults.standby),

@@ -9,7 +9,7 @@ from typing import Final
 
 from pcsx.common.fencing_hardware import LATEST_RESET
 from tests.sim import configurations as xml
-from tests.sim import fence_races, roles
+from tests.sim import fence_races, roles, volumes
 from tests.sim.swarm import set_up, workloads
 from tests.sim.swarm.traits import (
     DEVICE,
@@ -26,6 +26,7 @@ RETRY_MS: Final = 40_000
 """A service that has used up its failures is started again within this time."""
 _MOVES: Final = ("node-standby", "ban", "move-service", "drain", "stop-node")
 _LOSSES: Final = ("isolate", "power-off", "fence", "cut-link", "reboot-switch")
+_NODE_REMOVALS: Final = ("remove", "remove-node", "admin-remove", "administrators")
 _FENCES: Final = (DEVICE, TWO_OR_MORE, _LOSSES)
 _RACE: Final = (
     "2-nodes",
@@ -109,6 +110,10 @@ FEATURES: Final = (
             resources=roles.RESOURCES.format(notify="false"), constraints=roles.CONSTRAINTS,
             before_boot=lambda scene: roles.judge_roles(scene.cluster)),
     Feature("notify", share=0.4, needs=(("promotable",),), meta={"stores": {"notify": "true"}}),
+    # Only an administrator who accepts a loss helps once the last current copy is gone for good.
+    Feature("volume", share=0.04, needs=(FENCING, TWO_OR_MORE), excludes=_NODE_REMOVALS,
+            resources=volumes.RESOURCES, constraints=volumes.CONSTRAINTS,
+            before_boot=volumes.add_volume, recovery_ms=volumes.RECOVERY_MS),
     Feature("monitor", share=0.5, rewrite=xml.with_monitor),
     Feature("migration", share=0.12, needs=(TWO_OR_MORE, _MOVES), evidence="migrate_to",
             meta={"db": {"allow-migrate": "true"}}),
