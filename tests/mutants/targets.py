@@ -33,6 +33,7 @@ TARGETS: Final = {
         "tests/services/postgresql/agent/test_election.py",
     ),
     "pcsx/services/postgresql/agent/rules.py": ("tests/services/postgresql/agent/test_rules.py",),
+    "pcsx/services/volume/decisions.py": ("tests/services/volume/test_decisions.py",),
     # Readiness ratings
     "pcsx/readiness/fence_readiness.py": ("tests/readiness/test_fence_readiness.py",),
     "pcsx/readiness/obstacles.py": ("tests/readiness/test_obstacles.py",),

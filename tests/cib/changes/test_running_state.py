@@ -6,6 +6,7 @@ from pcsx.cib.changes import running_state
 from pcsx.cib.changes.running_state import NodeValue, TransientKind
 from pcsx.cib.edit import nodes
 from pcsx.cib.properties import attributes
+from pcsx.cib.security.controls import Controls
 from pcsx.cib.state import tickets
 from tests.pe.small import cluster, primitive
 
@@ -91,3 +92,20 @@ def test_standby_remains_configuration_after_an_agent_has_set_it():
     current = nodes.set_attributes(EMPTY, "a", {"standby": "on", "mine": "1"})
     restored = running_state.with_state_of(EMPTY, current, lambda: ("standby", "mine")).cib
     assert nodes.attributes(restored)["a"] == {"mine": "1"}
+
+
+def test_the_record_of_a_volume_is_never_taken_from_a_backup():
+    def with_record(value):
+        return attributes.with_property(EMPTY, "pcsx-volume-shop-1", value, "pcsx-volumes")
+
+    saved = with_record("old")
+
+    assert running_state.with_state_of(saved, with_record("new")).cib == with_record("new")
+    assert running_state.with_state_of(saved, EMPTY).cib == EMPTY
+
+
+def test_only_a_role_that_may_write_all_resources_may_write_the_record_of_a_volume():
+    cib = attributes.with_property(EMPTY, "pcsx-volume-shop-1", "new", "pcsx-volumes")
+    record = cib.tree.find(".//nvpair[@name='pcsx-volume-shop-1']")
+
+    assert Controls(cib.tree).guard_of(record).tag == "resources"
