@@ -48,6 +48,7 @@ class Why(StrEnum):
     CHECK_FAILURES_WAIVED = "check-failures-waived"
     TRIED_LAST = "tried-last"
     NO_WATCHDOG = "no-watchdog"
+    LAST_NODE = "last-node"
     STALE_COPY = "stale-copy"
     FURTHEST_AHEAD = "furthest-ahead"
     NOT_SERVING = "not-serving"
@@ -148,6 +149,7 @@ _SENTENCES: Final[dict[Why, str]] = {
         "the resource."
     ),
     Why.NO_WATCHDOG: "{node} is tried last, because it has no working watchdog to fence it.",
+    Why.LAST_NODE: "{rsc} returns to {node}, where it ran before that node was restarted.",
     Why.TRIED_LAST: "{node} is tried last, because the readiness checks of {0} failed there.",
     Why.STALE_COPY: "{rsc} is not promoted on {node} until its copy there is up to date.",
     Why.FURTHEST_AHEAD: "{rsc} is promoted on {node}, because its copy there is furthest ahead.",

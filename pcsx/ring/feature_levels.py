@@ -30,6 +30,9 @@ KEPT_COPIES: Final = 7
 KEYED_CONFIG_DIGESTS: Final = 7
 """From this level on, the nodes compare the configuration files of services by keyed digests."""
 
+LAST_NODES: Final = 7
+"""From this level on, the log records where each resource has run last."""
+
 WATCHDOG_TIMING: Final = 7
 """From this level on, the cluster can set the watchdogs' timeout, and the wait for a watchdog
 counts from the last contact with its node.

@@ -68,6 +68,9 @@ WILL_FAIL = "#will-fail"
 It has no reasons, because they can quote parameters that the reader is not allowed to see.
 """
 
+LAST_NODE_OF = "#last-node-of"
+"""A transient attribute with the ids of the stopped primitives that ran here before a restart."""
+
 WAITS_FOR_STORAGE = "#waits-for-storage"
 """A transient attribute with the ids of suspended storage, and of the primitives that use it."""
 

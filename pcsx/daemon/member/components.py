@@ -25,6 +25,7 @@ from pcsx.daemon.alerts.incident_alerts import IncidentAlerts
 from pcsx.daemon.alerts.problem_events import ProblemEvents
 from pcsx.daemon.changes.abandoned_restarts import AbandonedRestarts
 from pcsx.daemon.changes.cib_members import CibMembers
+from pcsx.daemon.changes.last_node_writer import LastNodeWriter
 from pcsx.daemon.changes.unblocking import Unblocking
 from pcsx.daemon.changes.unconfirmed_changes import TimedUndo
 from pcsx.daemon.controller.controller import Controller
@@ -308,6 +309,7 @@ class MemberComponents:
         self.copy_search = add(CopySearch(state, controller, member_port, job_ids))
         self.shared_waits = add(SharedWaits(own_report, partial(own_waits, state, controller)))
         self.local_faults = LocalFaults(state, ring, own_report)
+        add(LastNodeWriter(state, proposals))
         add(Unblocking(proposals, member_port))
         remote_reports = add(RemoteReports(writer, local, takeover, member_port))
 

@@ -64,6 +64,7 @@ from pcsx.daemon.state.fence_limits import (
     may_be_fenced,
     with_limits,
 )
+from pcsx.daemon.state.last_nodes import last_node_attributes
 from pcsx.daemon.state.ledger import Ledger
 from pcsx.daemon.state.left_running import covers, is_record
 from pcsx.daemon.state.node_states import LEFT_OUT, LOG, RUNS_PACEMAKER, WATCHDOG, NodeTable
@@ -501,6 +502,7 @@ class ClusterState:
         replicas = self.replica_attributes()
         copies = self._copy_attributes()
         unreachable = unreachable_by_node(self.ledger.reach_records.values())
+        returning = last_node_attributes(self.ledger.last_nodes, self.node_table.nodes)
 
         for node in self.config.nodes:
             state = self.node_table.state(
@@ -522,6 +524,7 @@ class ClusterState:
                 state = self._without_duplicable(state, node.id)
                 state = with_known_faults(state, self.known_faults, unreachable.get(node.id, ()))
                 state = with_attributes(state, replicas.get(state.id, {}) | copies.get(node.id, {}))
+                state = with_attributes(state, returning.get(node.id, {}))
                 states.append(left_alone(state) if is_held else state)
 
         states += [self._remote_state(remote, cut_off) for remote in remotes]

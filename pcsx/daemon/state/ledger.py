@@ -227,6 +227,14 @@ class UnprovenChecks:
     dropped: tuple[str, ...]
 
 
+@dataclass(frozen=True, slots=True)
+class LastNodesChanged:
+    """Each resource in *running* runs on a node in a boot; the *deleted* ones are gone."""
+
+    running: tuple[tuple[str, int, int], ...]
+    deleted: tuple[str, ...]
+
+
 Fact = (
     CibChange
     | FenceIntent
@@ -253,6 +261,7 @@ Fact = (
     | IncidentDelivered
     | ClaimsChanged
     | ReachRecord
+    | LastNodesChanged
 )
 
 _CODEC: Final[Codec[Fact]] = Codec(
@@ -292,6 +301,7 @@ _CODEC: Final[Codec[Fact]] = Codec(
         95: ClaimsChanged,
         # From level 7 on:
         104: ReachRecord,
+        105: LastNodesChanged,
     },
 )
 
@@ -390,6 +400,8 @@ class Ledger:
         self.index = 0
         self.boots = Boots()
         self.claims = OwnershipRecord()
+        self.last_nodes: dict[str, tuple[int, int]] = {}
+        """The node on which each resource has run last, and its boot (`last_nodes.py`)."""
         self.tickets: dict[str, dict[str, str]] = {}
         """The state of each ticket known at this site."""
         self.remotes = RemoteRegistry()
@@ -462,6 +474,10 @@ class Ledger:
                 self.incidents.apply(fact)
             case ClaimsChanged():
                 self.claims.apply(fact)
+            case LastNodesChanged(running, deleted):
+                for resource in deleted:
+                    self.last_nodes.pop(resource, None)
+                self.last_nodes |= {resource: (node, boot) for resource, node, boot in running}
             case TicketDecided():
                 self._change_ticket(fact)
             case RemoteKeyAdded():
@@ -617,6 +633,8 @@ class Ledger:
             plain["reach_records"] = [astuple(record) for _, record in records]
         if claims := sorted(self.claims, key=lambda claim: claim.key):
             plain["claims"] = claims
+        if self.last_nodes:
+            plain["last_nodes"] = sorted(self.last_nodes.items())
         if self.event_history.count:
             plain["story"] = self.event_history.to_json()  # the key that release 0.3 chose
             plain["incidents"] = self.incidents.to_json()
@@ -666,6 +684,7 @@ class Ledger:
         records = typed_json.decode(list[ReachRecord], plain.get("reach_records", []))
         ledger.reach_records = {record.address: record for record in records}
         ledger.claims = OwnershipRecord(Claim(*row) for row in plain.get("claims", ()))
+        ledger.last_nodes = {id: (node, boot) for id, (node, boot) in plain.get("last_nodes", ())}
         if "story" in plain:
             ledger.event_history = EventHistory.from_json(plain["story"])
             ledger.incidents = Incidents(plain["incidents"])

@@ -9,6 +9,7 @@ from pcsx.pe.assign.dispatch import assign, assigns
 from pcsx.pe.assign.failing_nodes import avoid_failing_node
 from pcsx.pe.assign.guest_memory import emptiest_host, forbid_full_hosts, guests_placed_with
 from pcsx.pe.assign.keeping import kept_node
+from pcsx.pe.assign.last_node import return_to_last_node
 from pcsx.pe.assign.nodes import assign_to_node, best_node, current_node, is_usable
 from pcsx.pe.assign.preferences import add_dependent
 from pcsx.pe.assign.utilization import forbid_full_nodes, table_copies
@@ -124,6 +125,8 @@ def _choose_node(
             best = current
         elif guests:
             best = emptiest_host(rsc, best)
+        if current is None:
+            best = return_to_last_node(work, rsc, best)
         best = avoid_failing_node(work, rsc, best)
 
     if assign_to_node(work, rsc, best, forced=False, reversible=reversible):

@@ -73,6 +73,7 @@ _CHANGE_REASONS: Final = (
     Why.KEPT_FOR,
     Why.TRIED_LAST,
     Why.NO_WATCHDOG,
+    Why.LAST_NODE,
     Why.STALE_COPY,
     Why.FURTHEST_AHEAD,
     Why.NOT_SERVING,
