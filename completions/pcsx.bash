@@ -112,7 +112,7 @@ _pcsx_words() {
         'ra') printf '%s\n' 'classes' 'info' 'list' 'providers' 'validate' ;;
         'ra validate') printf '%s\n' 'node=' ;;
         'recipe') printf '%s\n' 'app' 'list' 'release' 'run' 'show' ;;
-        'resource') printf '%s\n' 'agent' 'agents' 'ban' 'bundle' 'check' 'cleanup' 'clear' 'clone' 'config' 'confirm-stopped' 'create' 'debug-demote' 'debug-monitor' 'debug-promote' 'debug-start' 'debug-stop' 'defaults' 'delete' 'demote' 'describe' 'description' 'disable' 'enable' 'failcount' 'group' 'list' 'manage' 'meta' 'move' 'move-with-constraint' 'op' 'promotable' 'promote' 'providers' 'refresh' 'relations' 'relocate' 'restart' 'safe-disable' 'standards' 'status' 'timing' 'trace' 'unclone' 'ungroup' 'unmanage' 'untrace' 'update' 'utilization' 'validate' ;;
+        'resource') printf '%s\n' 'agent' 'agents' 'ban' 'bundle' 'check' 'cleanup' 'clear' 'clone' 'config' 'confirm-stopped' 'copy-config' 'create' 'debug-demote' 'debug-monitor' 'debug-promote' 'debug-start' 'debug-stop' 'defaults' 'delete' 'demote' 'describe' 'description' 'disable' 'enable' 'failcount' 'group' 'list' 'manage' 'meta' 'move' 'move-with-constraint' 'op' 'promotable' 'promote' 'providers' 'refresh' 'relations' 'relocate' 'restart' 'safe-disable' 'standards' 'status' 'timing' 'trace' 'unclone' 'ungroup' 'unmanage' 'untrace' 'update' 'utilization' 'validate' ;;
         'resource agent') printf '%s\n' 'validate' ;;
         'resource agent validate') printf '%s\n' 'node=' ;;
         'resource ban') printf '%s\n' 'lifetime=' ;;
@@ -302,6 +302,7 @@ _pcsx_options() {
         'resource cleanup') printf '%s\n' '--node=' '--strict' ;;
         'resource clear') printf '%s\n' '--promoted' '--master' '--expired' ;;
         'resource config') printf '%s\n' '--output-format=' '--full' '--show-secrets' ;;
+        'resource copy-config') printf '%s\n' '--from=' ;;
         'resource create') printf '%s\n' '--group=' '--before=' '--after=' '--disabled' '--no-default-ops' '--agent-validation' '--all' ;;
         'resource debug-demote') printf '%s\n' '--full' ;;
         'resource debug-monitor') printf '%s\n' '--full' ;;
@@ -509,6 +510,7 @@ _pcsx_kinds() {
         'resource clone') printf '%s\n' 'bundle' 'clone' 'device' 'group' 'primitive' ;;
         'resource config') printf '%s\n' 'bundle' 'clone' 'device' 'group' 'primitive' ;;
         'resource confirm-stopped') printf '%s\n' 'bundle' 'clone' 'device' 'group' 'node' 'primitive' ;;
+        'resource copy-config') printf '%s\n' 'bundle' 'clone' 'device' 'group' 'node' 'primitive' ;;
         'resource create') printf '%s\n' 'reply' ;;
         'resource debug-demote') printf '%s\n' 'bundle' 'clone' 'device' 'group' 'primitive' ;;
         'resource debug-monitor') printf '%s\n' 'bundle' 'clone' 'device' 'group' 'primitive' ;;
@@ -942,6 +944,7 @@ _pcsx_is() {
         'resource clone') printf '%s\n' open ;;
         'resource config') printf '%s\n' open ;;
         'resource confirm-stopped') printf '%s\n' open ;;
+        'resource copy-config') printf '%s\n' open ;;
         'resource create') printf '%s\n' open ;;
         'resource debug-demote') printf '%s\n' open ;;
         'resource debug-monitor') printf '%s\n' open ;;

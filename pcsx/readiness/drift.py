@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
+from fnmatch import fnmatchcase
 from typing import Final, NamedTuple
 
 from pcsx.readiness.model import ConfigDigests, StartReport
@@ -46,10 +47,16 @@ class Drift(NamedTuple):
             shown.append(f"{more} more")
         verb = "is" if len(self.paths) == 1 else "are"
         return (
-            f"{listed(shown)} {verb} not the same as on {self.reference}. Copy the right version "
-            "to all nodes, or accept the difference with "
+            f"{listed(shown)} {verb} not the same as on {self.reference}. Copy from there with "
+            f"pcsx resource copy-config {self.resource} --from {self.reference}, or accept the "
+            "difference with "
             f"pcsx resource meta {self.resource} {IGNORE_FILES}={accepted}"
         )
+
+
+def is_accepted(path: str, patterns: Sequence[str]) -> bool:
+    """Return whether *path* may differ between nodes, by the *patterns* of `IGNORE_FILES`."""
+    return any(fnmatchcase(path, glob) or fnmatchcase(path, f"{glob}/*") for glob in patterns)
 
 
 def find_defects(reports: Mapping[str, StartReport]) -> Iterator[tuple[str, str, str]]:
@@ -68,10 +75,11 @@ def find_defects(reports: Mapping[str, StartReport]) -> Iterator[tuple[str, str,
                     yield resource, node, text
 
 
-def find_drift(reports: Mapping[str, StartReport]) -> Iterator[Drift]:
+def find_drift(reports: Mapping[str, StartReport], reference: str = "") -> Iterator[Drift]:
     """Yield each node whose configuration of a resource differs from that of the active node.
 
-    While the resource is not running, the first node by name is the reference.
+    While the resource is not running, the first node by name takes its place. A *reference* node
+    overrides both.
     """
     by_resource: dict[str, dict[str, ConfigDigests]] = {}
     for node, report in sorted(reports.items()):
@@ -80,13 +88,16 @@ def find_drift(reports: Mapping[str, StartReport]) -> Iterator[Drift]:
 
     for resource, configs in by_resource.items():
         active = [node for node, config in configs.items() if config["is_running"]]
-        reference = (active or [*configs])[0]
+        model = reference or (active or [*configs])[0]
+        if model not in configs:
+            continue
+
         for node, config in configs.items():
             ignored = tuple(config["ignored"])
-            if config["basis"] != configs[reference]["basis"]:
-                yield Drift(resource, node, reference, (), ignored)
-            elif paths := _differing_paths(config, configs[reference]):
-                yield Drift(resource, node, reference, paths, ignored)
+            if config["basis"] != configs[model]["basis"]:
+                yield Drift(resource, node, model, (), ignored)
+            elif paths := _differing_paths(config, configs[model]):
+                yield Drift(resource, node, model, paths, ignored)
 
 
 def _differing_paths(own: ConfigDigests, reference: ConfigDigests) -> tuple[str, ...]:

@@ -10,10 +10,9 @@ import hmac
 import os
 import re
 from collections.abc import Callable, Iterator, Sequence
-from fnmatch import fnmatchcase
 from typing import Final
 
-from pcsx.readiness.drift import IGNORE_FILES
+from pcsx.readiness.drift import IGNORE_FILES, is_accepted
 from pcsx.readiness.machine.config_sources import (
     VOLATILE_DIRECTORIES,
     can_be_configuration,
@@ -78,11 +77,7 @@ class ConfigReader:
         )
 
     def _is_excluded(self, path: str) -> bool:
-        is_ignored = any(
-            fnmatchcase(path, pattern) or fnmatchcase(path, f"{pattern}/*")
-            for pattern in self._ignored
-        )
-        return is_ignored or self._moves_with_service(path)
+        return is_accepted(path, self._ignored) or self._moves_with_service(path)
 
     def _digest_source(self, source: str) -> SourceDigest:
         paths = self._walk(source) if os.path.isdir(source) else [source]

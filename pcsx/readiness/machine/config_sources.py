@@ -47,6 +47,11 @@ _SHARED_IN_ETC: Final = re.compile(
 )
 """What belongs to the machine or to many packages, and so may differ without affecting a service.
 """
+_IDENTITY: Final = re.compile(
+    r"/(etc/(hostname|hosts|machine-id|resolv\.conf|fstab|crypttab|passwd|shadow|group|gshadow"
+    r"|ssh/ssh_host_.*|iscsi/initiatorname\.iscsi|(network|netplan|pcsx)/.*)|var/lib/pcsx/.*)"
+)
+"""What makes a machine itself. With another node's version, it might not boot or rejoin."""
 _INTERPRETER: Final = re.compile(r"(ba|da|k|z)?sh|env|java|node|perl|(python|ruby|php)[\d.]*")
 
 
@@ -59,6 +64,12 @@ def listed_in_meta(check: StartCheck, attribute: str) -> list[str]:
 def can_be_configuration(path: str) -> bool:
     """Return whether the name of *path* allows that it is a service's configuration."""
     return not (_NOT_CONFIG_NAME.fullmatch(path) or _SHARED_IN_ETC.fullmatch(path))
+
+
+def belongs_to_machine(path: str) -> bool:
+    """Return whether *path* must never be copied from another node, even if a service uses it."""
+    is_packaged = path.startswith(_PACKAGED_DIRECTORIES) and "/local/" not in path
+    return is_packaged or path.startswith(VOLATILE_DIRECTORIES) or bool(_IDENTITY.fullmatch(path))
 
 
 def sources_of_unit(name: str, loaded_files: Sequence[str]) -> list[str]:

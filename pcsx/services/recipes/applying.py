@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from pcsx.cib.document import Cib
@@ -13,6 +14,11 @@ from pcsx.protocol import RingStatus
 from pcsx.readiness.check_results import PORT_IN_USE
 from pcsx.services.recipes.coming_up import ComingUp, Replicas
 from pcsx.services.recipes.existing_servers import check_added_servers, find_existing_servers
+from pcsx.services.recipes.likely_data import (
+    find_state_directories,
+    note_unknown_data,
+    warn_of_likely_data,
+)
 from pcsx.services.recipes.recipe import Recipe, defined_in
 from pcsx.services.recipes.renames import check_renamed_groups
 from pcsx.services.recipes.survey import NodeSurvey
@@ -68,6 +74,7 @@ class RecipeRun:
         self._judge_findings()
 
         self._commit(names)
+        self._report_local_data(names, is_new=is_new)
         if is_new:
             self._print_advice()
 
@@ -188,8 +195,22 @@ class RecipeRun:
             if run.changed:
                 run.mark_acted()
             ComingUp(run, names, self._find_awaited).wait()
-            if run.changed and self._recipe.may_keep_local_data:
-                run.judge(local_data_findings(names))
+
+    def _report_local_data(self, names: list[str], *, is_new: bool) -> None:
+        """Say what is known about data that would not follow the program to another node."""
+        run = self._run
+        if not (self._recipe.may_keep_local_data and self._is_live_service and run.changed):
+            return
+
+        has_run = run.wait_s is not None and not run.flag("dry-run")
+        if has_run and (findings := local_data_findings(names)):
+            run.judge(findings)
+        elif is_new and not self._values.get("data") and len(self._survey.node_names) > 1:
+            directories = self._survey.collect(partial(find_state_directories, self._values))
+            if warning := warn_of_likely_data(self._values, directories):
+                run.judge([warning])
+            elif not has_run:
+                run.judge([note_unknown_data(self._values)])
 
     def _find_awaited(self, replicas: Replicas) -> list[str]:
         parts = self._recipe.all_parts

@@ -89,6 +89,10 @@ class NodeSurvey:
                 )
         return values, findings
 
+    def collect(self, read: Callable[[MachineFacts], Sequence[str]]) -> list[str]:
+        """Return what *read* finds on all nodes that respond."""
+        return [item for items in self._query_all(read).values() for item in items]
+
     def find_holders(self, ip: str) -> list[str]:
         """Return the nodes that already have the address *ip*."""
         try:

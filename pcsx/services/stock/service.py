@@ -46,7 +46,7 @@ _STORAGE: Final = (
     _stateful("ocf:heartbeat:openstack-cinder-volume", Provides.STORAGE),
     _stateful("ocf:heartbeat:sg_persist", Provides.STORAGE),
     _stateful("ocf:heartbeat:vdo-vol", Provides.STORAGE, related="vdo"),
-    _stateless("ocf:ceph:rbd", Provides.STORAGE),
+    _stateful("ocf:ceph:rbd", Provides.STORAGE, related="rbd(?!-)"),
     _stateless("ocf:heartbeat:symlink", Provides.LINK),
     _stateful("ocf:heartbeat:CTDB"),
     _stateful("ocf:heartbeat:ZFS"),

@@ -43,3 +43,18 @@ def test_package_has_its_own_entries_in_etc(query):
 def test_instance_has_the_drop_ins_of_its_template():
     sources = config_sources.sources_of_unit("vpn@office.service", [])
     assert "/etc/systemd/system/vpn@.service.d" in sources
+
+
+@pytest.mark.parametrize(
+    ("path", "is_own"),
+    [
+        ("/etc/ssh/ssh_host_ed25519_key", True),
+        ("/etc/hostname", True),
+        ("/usr/lib/systemd/system/web.service", True),
+        ("/dev/null", True),
+        ("/usr/local/bin/serve", False),
+        ("/etc/ssh/sshd_config", False),
+    ],
+)
+def test_identity_and_packaged_files_belong_to_the_machine(path, is_own):
+    assert config_sources.belongs_to_machine(path) == is_own

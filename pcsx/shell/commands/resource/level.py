@@ -22,6 +22,7 @@ MODULES: Final = {
     ".update": "update meta utilization",
     ".state": "enable start disable stop safe-disable manage unmanage cleanup refresh",
     ".confirm": "confirm-stopped",
+    ".copy_config": "copy-config",
     ".restart": "restart",
     ".promoting": "promote demote",
     ".describing": "description secret",
