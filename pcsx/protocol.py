@@ -31,6 +31,7 @@ if TYPE_CHECKING:
 
     from pcsx.common.fencing_hardware import FencingHardware
     from pcsx.common.history_model import DiaryReply, HistoryPage
+    from pcsx.common.job_runs import StoredJobRecord
     from pcsx.readiness.model import StartReport
     from pcsx.replies import (
         AgentReply,
@@ -289,6 +290,23 @@ class TicketSet(Request[dict[str, object]], do="ticket"):
     put: tuple[tuple[str, str], ...] = ()
     dropped: tuple[str, ...] = ()
     forgotten: bool = False
+
+
+class GetJobRecord(Request["StoredJobRecord"], do="job-record", only_reads=True):
+    """The newest committed record of the scheduled job *resource*. It fails without quorum."""
+
+    resource: str
+
+
+class SwapJobRecord(Request["StoredJobRecord"], do="swap-job-record"):
+    """Commit the JSON *record* for *resource*, if its stored record still has *revision*.
+
+    Answers with the record that is stored afterwards, whoever has written it.
+    """
+
+    resource: str
+    revision: int
+    record: str
 
 
 class AgentMetadata(Request[dict[str, str]], do="metadata", only_reads=True):

@@ -39,6 +39,8 @@ LAYERS = {
     "pcsx.text.split_brain": 1,
     "pcsx.text.typed_json": 1,
     "pcsx.common.health": 1,
+    "pcsx.common.job_runs": 1,
+    "pcsx.text.job_texts": 1,
     "pcsx.common.problem_kinds": 1,
     "pcsx.common.problems": 1,
     "pcsx.common.fence_kinds": 1,
@@ -91,6 +93,7 @@ SERVICE_LAYERS = {
     "parts": 5,
     "via": 5,
     "commands": 5,
+    "runner": 5,  # an agent that is a client of the daemon
 }
 """The layer of a file or folder in a service's folder, by the first word of its name.
 
@@ -524,6 +527,7 @@ NAMING_AN_AGENT = {
 IMPORTING_A_SERVICE = {
     "pcsx.services.app.config": "the daemon itself runs the unit of a command, without the agent",
     "pcsx.services.hetzner.commands.membership": "setup, joining and removal keep the server IDs",
+    "pcsx.services.job.config": "the logs and the comparison of files need the units of a job",
     "pcsx.services.nfs.rules": "`change/review.py` lists all rules, in their order",
     "pcsx.services.vm.rules": "the same",
     "pcsx.services.volume.change_rules": "the same",

@@ -16,7 +16,7 @@ ProblemCode = Literal[
     "node-joining", "node-offline", "node-standby", "left-running", "locks-blocked", "migration",
     "orphan", "blocked", "multiple-active", "not-running", "unpromoted", "health",
     "failed-operation", "check-failing", "check-never-passed", "checks-not-running",
-    "alert-failing", "readiness", "ticket-lost", "held", "no-status",
+    "alert-failing", "readiness", "ticket-lost", "held", "no-status", "job-run",
 ]  # fmt: skip
 
 NO_DEVICE_HINT: Final = (
@@ -27,6 +27,9 @@ NO_DEVICE_HINT: Final = (
     "still running, a service may run twice and damage its data"
 )
 """Advice if there is no fence device, with the risk of disabling fencing."""
+JOB_ADVICE: Final = (
+    "pcsx job run {resource}     repeats the run now\npcsx job clear {resource}   accepts the loss"
+)
 
 
 class ProblemKind(NamedTuple):
@@ -279,6 +282,14 @@ SERVICE_WARNING = _kind("service-warning", "health", "warning", "pcsx why {resou
     "A service's agent reports a warning.")
 REPLICA_DEGRADED = _kind("replica-degraded", "health", "warning", "pcsx why {resource}",
     "A replica is behind, or is not serving clients.")
+JOB_FAILED = _kind("job-failed", "job-run", "warning", "pcsx logs {resource}",
+    "A run of a job has failed. This is reported until a later one succeeds.", alerts=True)
+JOB_CUT_SHORT = _kind("job-cut-short", "job-run", "warning", JOB_ADVICE,
+    "A job's node failed or was drained during a run, which may not have finished.", alerts=True)
+JOB_MISSED = _kind("job-missed", "job-run", "warning", JOB_ADVICE,
+    "A job did not run when it was due.", alerts=True)
+JOB_CLOCK = _kind("job-clock", "job-run", "warning", "pcsx job clear {resource}",
+    "A job's node had a clock that was far ahead, so no run is due until then.", alerts=True)
 SERVICE_CUT_OFF = _kind("service-cut-off", "check-failing", "critical",
     "pcsx resource check run {resource}",
     "A network check is failing wherever its resource is running.")

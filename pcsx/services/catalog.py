@@ -16,6 +16,7 @@ from pcsx.services.model import AgentKey, Provides, ServiceAgent, ServiceDescrip
 
 _FOLDERS: Final = (
     "app",
+    "job",
     "virtual_ip",
     "web",
     "haproxy",
@@ -132,6 +133,7 @@ DATABASE_AGENTS: Final = _select(lambda agent: agent.is_database)
 AGENTS_WITH_PEERS: Final = _select(lambda agent: agent.connects_by_node_name)
 SELF_LIMITING_AGENTS: Final = _select(lambda agent: agent.limits_own_calls)
 COMMAND_AGENTS: Final = _select(lambda agent: agent.runs_command)
+SCHEDULED_AGENTS: Final = _select(lambda agent: agent.is_scheduled)
 AGENTS_WITH_PROTECTED_RECORDS: Final = _select(lambda agent: agent.has_protected_records)
 
 RECORD_PREFIXES: Final = tuple(filter(None, (known.record_prefix for known in SERVICES.values())))

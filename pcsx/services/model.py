@@ -95,6 +95,8 @@ class ServiceAgent(NamedTuple):
     """The parameter with the node that a new promotable clone is promoted on first."""
     is_volume: bool = False
     """Whether it mounts a mirror over any directories, which is as good as running code."""
+    is_scheduled: bool = False
+    """Whether it is a job, whose runs are recorded in the log."""
     has_protected_records: bool = False
     """Whether the attributes named after its resource decide which data is kept."""
     record_suffixes: tuple[str, ...] = ()

@@ -69,6 +69,7 @@ from pcsx.status.model import (
 from pcsx.status.pacemaker_problems import find_ignored_resources
 from pcsx.status.problems import problems
 from pcsx.status.recovery import outcome_of_failure
+from pcsx.status.service_details import describe_services
 from pcsx.status.services import add_service_health, promotion_wait
 from pcsx.status.ticket_status import ticket_objects
 
@@ -123,6 +124,8 @@ def status_object(
     total, disabled, blocked = instance_counts(work, shown)
     nodes = [_node_object(work, node, live) for node in work.nodes]
     unobserved = unobserved_nodes(work)
+    checks = configured(cib)
+    job_records = live["cluster"].get("job_records", {}) if live else {}
     may_be_idle = (stop_reasons or unpromoted) and not fault
 
     status: Status = {
@@ -137,8 +140,9 @@ def status_object(
             for rsc in shown
             if not rsc.removed or is_active(rsc, partly=True)
         ],
+        "services": describe_services(work, cib, checks, job_records),
         "checks": check_objects(
-            work, configured(cib), live["cluster"].get("unproven_checks", ()) if live else ()
+            work, checks, live["cluster"].get("unproven_checks", ()) if live else ()
         ),
         "tickets": ticket_objects(cib, work),
         "counts": {

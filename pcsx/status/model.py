@@ -10,6 +10,7 @@ from typing import Literal, NotRequired, TypedDict, final
 
 from pcsx.common.fencing_hardware import DEVICE_FAULTS
 from pcsx.common.health import HealthFields, ReplicaState
+from pcsx.common.job_runs import JobRecord, JobRun
 from pcsx.common.problem_kinds import ProblemSeverity
 from pcsx.common.problems import Problem, StopCode
 from pcsx.readiness.model import Readiness
@@ -313,6 +314,34 @@ class StatusCollective(ResourceSummary):
 StatusResource = StatusPrimitive | StatusCollective
 
 
+class JobStatus(TypedDict):
+    """A scheduled job."""
+
+    resource: str
+    schedule: str
+    """As the user has written it, or the name of a timer."""
+    timezone: str
+    next_s: int
+    """When it is next due; 0 if it is stopped or never due again."""
+    settled_s: int
+    """No run that was due until this time will begin."""
+    last_run: JobRun | None
+    troubled_runs: list[JobRun]
+    """The failed, interrupted and missed runs that are reported as problems."""
+
+
+class ServiceDetails(TypedDict):
+    """What the user has set up for the top-level resource `id`."""
+
+    id: str
+    addresses: list[str]
+    ports: list[str]
+    """Such as `8080/tcp`, from its health checks or else from its agent."""
+    data: list[str]
+    """The directories that follow it."""
+    jobs: list[JobStatus]
+
+
 class StatusCheck(TypedDict):
     """A health check of a resource that is running on `nodes`, and where it passes and fails."""
 
@@ -492,6 +521,7 @@ class Status(TypedDict):
     cluster: StatusCluster
     nodes: list[StatusNode]
     resources: list[StatusResource]
+    services: NotRequired[list[ServiceDetails]]
     checks: list[StatusCheck]
     tickets: list[StatusTicket]
     counts: StatusCounts
@@ -561,6 +591,7 @@ class DaemonCluster(ClusterSummary):
     recovery: NotRequired[dict[str, NodeRecovery]]
     unproven_checks: NotRequired[list[str]]
     """The keys of the health checks that have not passed since they were added or changed."""
+    job_records: NotRequired[dict[str, JobRecord]]
     rest: NotRequired[IdleReply]
 
 

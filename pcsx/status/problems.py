@@ -25,6 +25,7 @@ from pcsx.status.fencing_problems import (
 from pcsx.status.fencing_status import lone_node_problems
 from pcsx.status.guest_status import migration_problem
 from pcsx.status.holds import hold_problems
+from pcsx.status.job_problems import job_problems
 from pcsx.status.model import AlertFault, Status, leaves
 from pcsx.status.node_problems import node_problems
 from pcsx.status.pacemaker_problems import pacemaker_problems
@@ -114,6 +115,7 @@ def _find_problems(status: Status) -> Iterator[Problem]:
     yield from health_problems(leaves(status["resources"]))
     yield from replica_problems(leaves(status["resources"]))
     yield from failure_problems(status)
+    yield from job_problems(status)
 
     yield from check_problems(status["checks"])
     yield from _alert_problems(cluster.get("alert_faults", ()))

@@ -59,6 +59,12 @@ def overview_of(state: Status) -> Overview:
     nodes = [_node(node, state["cluster"]) for node in state["nodes"]]
     up_nodes = {node["name"] for node in nodes if node["phase"] in UP_PHASES}
     rows = {resource["id"]: _row(resource, up_nodes, state) for resource in state["resources"]}
+    for service in state.get("services", ()):
+        if row := rows.get(service["id"]):
+            row["service"] = service
+            if row["level"] == "good" and any(job["troubled_runs"] for job in service["jobs"]):
+                row["level"] = "warning"
+
     return {
         "cluster": _cluster(state),
         "headline": _headline(state, nodes, list(rows.values())),

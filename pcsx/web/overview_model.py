@@ -6,6 +6,7 @@ from typing import Literal, NotRequired, TypedDict
 
 from pcsx.common.problems import Problem
 from pcsx.readiness.model import Readiness
+from pcsx.status.model import ServiceDetails
 
 RowLevel = Literal["good", "warning", "critical", "idle"]
 
@@ -59,6 +60,7 @@ class ResourceRow(TypedDict):
     disabled: bool
     health: NotRequired[list[list[str]]]
     """The primitive, node, text and severity of each agent's report."""
+    service: NotRequired[ServiceDetails]
 
 
 class Overview(TypedDict):

@@ -309,3 +309,38 @@ def test_readiness_table_shows_each_answer_as_text(tmp_path: Path):
         assert await page.run("window.hurt") is None and page.errors == []
 
     shown(test, tmp_path)
+
+
+@pytest.mark.parametrize("window", [None, PHONE], ids=["laptop", "phone"])
+def test_service_shows_what_was_set_up_as_text_within_the_window(tmp_path: Path, window):
+    def group(id: str, node: str, *parts: str) -> dict:
+        return service(id, node, kind="group", parts=[service(f"{id}-{p}", node) for p in parts])
+
+    failed = {"started_s": 1_800_000_000, "result": "failed"}
+    job = {"schedule": "30 2 * * *", "timezone": "Europe/Berlin", "next_s": 1_800_086_400}
+    nothing = {"addresses": [], "ports": [], "data": [], "jobs": []}
+    details = [
+        nothing | {"id": "shop", "addresses": ["192.0.2.9", "2001:db8::9"], "ports": ["8080/tcp"]},
+        nothing | {"id": "vpn", "ports": ["51820/udp"], "data": [HOSTILE, f"/\u202e{'x' * 200}"]},
+        nothing | {"id": "backup", "jobs": [job | {"last_run": failed, "troubled_runs": [failed]}]},
+    ]
+    groups = [
+        group("shop", "n1", "ip", "server"),
+        group("vpn", "n2", "ip", "server"),
+        group("backup", "n1", "server"),
+    ]
+
+    async def test(cluster: LiveCluster, page: Browser, url: str) -> None:
+        cluster.record_state(2000, overview_of(state(NODES, groups) | {"services": details}))
+        await page.until("document.querySelectorAll('.row .service').length === 3")
+        await page.picture(tmp_path / "services.png")
+
+        text = await page.text("#grid")
+        for shown_text in ("192.0.2.9, 2001:db8::9", "port 51820/udp", HOSTILE, "30 2 * * *"):
+            assert shown_text in text
+        assert "running" in await page.text("[data-row=shop][data-node=n1]")
+        assert await page.run("document.querySelector('.row.warning').dataset.id") == "backup"
+        assert await page.run("document.documentElement.scrollWidth <= innerWidth")
+        assert await page.run("window.hurt") is None and page.errors == []
+
+    shown(test, tmp_path, window)

@@ -89,6 +89,11 @@ case $2 in
         case $active in
             active | reloading) exit_reason "$unit is still $active"; exit 1 ;;
         esac
+        # A timer's job must not overlap the one that the next node starts.
+        case $unit in
+            *.timer) job=$(property Unit)
+                [ -z "$job" ] || [ -d "$run/$job.d" ] || systemctl stop -- "$job" 2> /dev/null ;;
+        esac
         remove_dropin ;;
     monitor | status)
         wait_until_settled

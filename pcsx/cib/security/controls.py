@@ -14,7 +14,13 @@ from lxml import etree
 
 from pcsx.cib.changes.agent_records import RecordOwners
 from pcsx.cib.elements import RESOURCES
-from pcsx.services.catalog import ADDRESS_MOVERS, COMMAND_AGENTS, RECORD_PREFIXES, VOLUME_AGENTS
+from pcsx.services.catalog import (
+    ADDRESS_MOVERS,
+    COMMAND_AGENTS,
+    RECORD_PREFIXES,
+    SCHEDULED_AGENTS,
+    VOLUME_AGENTS,
+)
 
 OWN_PREFIX: Final = "pcsx-"
 """Prefix of the names and set ids in which pcsx keeps its own state."""
@@ -42,7 +48,7 @@ HARMLESS_META: Final = frozenset(
 """
 PROTECTED_DATABASE_PARAMETERS: Final = frozenset(("settings", "hba"))
 """Parameters for PostgreSQL's settings and pg_hba rules, which can run commands as its user."""
-_AGENTS_THAT_RUN_CODE: Final = COMMAND_AGENTS | ADDRESS_MOVERS | VOLUME_AGENTS
+_AGENTS_THAT_RUN_CODE: Final = COMMAND_AGENTS | ADDRESS_MOVERS | SCHEDULED_AGENTS | VOLUME_AGENTS
 
 
 class Controls(RecordOwners):

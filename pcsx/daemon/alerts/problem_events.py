@@ -38,6 +38,7 @@ from pcsx.daemon.ports.part import (
 from pcsx.daemon.state import messages
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.event_history import HistoryEvent
+from pcsx.daemon.state.job_records import JobRecordSwapped
 from pcsx.errors import PcsxError
 from pcsx.ring import port
 from pcsx.status.alarms import Alarm, alarms_of, undecided_subjects
@@ -109,7 +110,14 @@ class ProblemEvents(MemberPart):
 
     def news_handlers(self) -> Mapping[type, NewsHandler]:
         """Return the handler of the local notifications that may change the status."""
-        kinds = (CibApplied, StatusStored, FencingEnded, BecameLeader, port.Regular)
+        kinds = (
+            CibApplied,
+            StatusStored,
+            FencingEnded,
+            BecameLeader,
+            port.Regular,
+            JobRecordSwapped,
+        )
         return dict.fromkeys(kinds, self._note_change)
 
     def _note_change(self, *_: object) -> list[Effect]:

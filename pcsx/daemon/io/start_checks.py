@@ -73,7 +73,8 @@ from pcsx.readiness.start_checks import (
     StartCheck,
 )
 from pcsx.services.app.config import Application, unit_name
-from pcsx.services.catalog import ADDRESS_AGENTS, ADDRESS_MOVERS, COMMAND_AGENTS
+from pcsx.services.catalog import ADDRESS_AGENTS, ADDRESS_MOVERS, COMMAND_AGENTS, SCHEDULED_AGENTS
+from pcsx.services.job.config import Job, TimerSettings, command_unit, first_command_of
 from pcsx.text.plain_text import one_line
 from pcsx.text.redact import without_values
 from pcsx.tools.local.local_facts import facts_of_host
@@ -292,6 +293,8 @@ class _Checker:
                 yield from self._compare_file(parameter, path, is_content=is_content)
             if check.agent in COMMAND_AGENTS:
                 yield from self._compare_application_files()
+            elif check.agent in SCHEDULED_AGENTS:
+                yield from self._compare_job_files()
             self._describe_setup()
         self._used_disks += find_disks(check, self._node)
 
@@ -383,6 +386,29 @@ class _Checker:
             application = Application.parse(dict(self._check.params))
         except ValueError:
             return  # the agent's validation has reported it
+        yield from self._compare_command_files(application, unit_name(self._check.resource))
+
+    def _compare_job_files(self) -> Iterator[CheckRemark]:
+        try:
+            job = Job.parse(dict(self._check.params))
+        except ValueError:
+            return  # the agent's validation has reported it
+        if job.application is not None:
+            command = first_command_of(job.application)
+            yield from self._compare_command_files(command, command_unit(self._check.resource))
+            return
+
+        settings = TimerSettings.parse(self._node.query("timer", job.timer).out)
+        names = [job.timer] if settings is None else [job.timer, settings.service]
+        for name in names:
+            unit = UnitNeeds(self._node, name)
+            self._files += unit.files
+            self._used_files |= dict.fromkeys(unit.inputs, False)
+            self._used_files |= dict.fromkeys(unit.programs, True)
+            if self._compares_config:
+                self._config_sources += unit.find_config_sources()
+
+    def _compare_command_files(self, application: Application, unit: str) -> Iterator[CheckRemark]:
         program = self._node.program(application.argv[0]) or application.argv[0]
         if program.startswith("/"):
             self._files.append(program)
@@ -393,7 +419,7 @@ class _Checker:
         if self._compares_config:
             argv = (program, *application.argv[1:])
             self._config_sources += (
-                f"/etc/systemd/system/{unit_name(self._check.resource)}.d",
+                f"/etc/systemd/system/{unit}.d",
                 *config_sources.sources_of_command(self._node, argv, application.directory),
                 *config_sources.sources_by_name(program),
             )

@@ -39,6 +39,7 @@ from pcsx.services.app.config import UNIT_PREFIX
 
 UNIT: Final = "org.freedesktop.systemd1.Unit"
 SERVICE: Final = "org.freedesktop.systemd1.Service"
+TIMER: Final = "org.freedesktop.systemd1.Timer"
 DROP_INS: Final = "/run/systemd/system"
 DROP_IN: Final = "zz-pcsx.conf"
 """systemd applies drop-ins in name order, so our `Restart=no` overrides `override.conf`."""
@@ -68,6 +69,7 @@ SHUTDOWN_POLL_S: Final = 1.0
 """Interval in seconds between checks, during a stop, whether systemd is stopping this daemon."""
 FIRST_CONNECTION_S: Final = 5.0
 """How long systemd's own socket may refuse the first connection, before the fallback is used."""
+_JOB_HINT: Final = "a command that is meant to exit needs schedule= in pcsx recipe app"
 SUPPORTED_ACTIONS: Final = frozenset(("start", "stop", "monitor", "status", "reload"))
 
 Spawn = Callable[[Coroutine[Any, Any, None]], asyncio.Task[None]]
@@ -153,7 +155,7 @@ class Units:
 
             started.record_begin(invocation.recorded)
             async with asyncio.timeout(invocation.timeout_ms / 1000):
-                code, reason = await self._perform(unit_task)
+                code, reason = await self._perform(unit_task, invocation.timeout_ms)
             text = f"ocf-exit-reason:{reason}\n".encode() if reason else b""
             exit = Exit(code=code, stderr=text)
         except TimeoutError:
@@ -188,8 +190,9 @@ class Units:
 
     # --- operations -------------------------------------------------------------------------------
 
-    async def _perform(self, unit_task: UnitTask) -> tuple[int, str]:
+    async def _perform(self, unit_task: UnitTask, timeout_ms: int) -> tuple[int, str]:
         """Return the OCF code and the reason for the result of *unit_task*."""
+        began_ms = self._clock_ms()
         while True:
             bus = await self._wait_for_manager()
             try:
@@ -197,7 +200,10 @@ class Units:
                     case "start":
                         return await self._start(bus, unit_task.unit, unit_task.definition)
                     case "stop":
-                        return await self._stop(bus, unit_task.unit)
+                        code, reason = await self._stop(bus, unit_task.unit)
+                        if code == OK and unit_task.unit.endswith(".timer"):
+                            await self._end_timer_job(bus, unit_task.unit, began_ms, timeout_ms)
+                        return code, reason
                     case "reload":
                         async with self._changing(unit_task.unit):
                             return await self._run_job(bus, "ReloadUnit", unit_task.unit)
@@ -233,6 +239,8 @@ class Units:
                 return code, f"{reason}{await self._describe_result(bus, path)}"
 
             state = await self._wait_until_settled(bus, path, unit)
+            if state == "inactive" and definition:
+                return GENERIC, f"exit status 0; {_JOB_HINT}"
             if state not in RUNNING:
                 return GENERIC, f"{unit} is {state}{await self._describe_result(bus, path)}"
             return OK, ""
@@ -267,6 +275,32 @@ class Units:
         self._begin_task(self._remove_files(bus, unit, RECOVERY_S if has_crashed else 0))
         return OK, ""
 
+    async def _end_timer_job(self, bus: Bus, timer: str, began_ms: int, timeout_ms: int) -> None:
+        """End the service that the stopped *timer* has started, or the next node would overlap it.
+
+        It has half of the stop's timeout to finish, and another quarter to exit after SIGTERM.
+        """
+        service = str(await bus.property(await self._load_unit(bus, timer), TIMER, "Unit"))
+        # A service that is a resource itself is stopped by its own operation.
+        if not service.endswith(".service") or self._has_drop_in(service):
+            return
+
+        path = await self._load_unit(bus, service)
+        is_stopping = False
+        while await bus.property(path, UNIT, "ActiveState") in RUNNING | CHANGING:
+            elapsed_ms = self._clock_ms() - began_ms
+            has_exited = await bus.property(path, UNIT, "SubState") == "exited"
+            if not is_stopping and (has_exited or elapsed_ms >= timeout_ms / 2):
+                await bus.call(MANAGER_PATH, MANAGER, "StopUnit", "ss", service, "replace")
+                is_stopping = True
+            if elapsed_ms >= timeout_ms * 3 / 4:
+                with contextlib.suppress(DbusError):  # it has just exited
+                    arguments = (service, "all", int(signal.SIGKILL))
+                    await bus.call(MANAGER_PATH, MANAGER, "KillUnit", "ssi", *arguments)
+            self._states[timer] = f"inactive, but {service} is still running"
+            await asyncio.sleep(POLL_S)
+        self._states[timer] = "inactive"
+
     async def _surviving_pids(self, bus: Bus, path: str, unit: str) -> str:
         """Return the ids of processes that systemd could not kill, or "".
 
@@ -293,7 +327,10 @@ class Units:
             if load_state == "not-found":  # it has not been started here
                 return NOT_RUNNING, ""
             result = (await self._describe_result(bus, path)).strip(" ()")
-            return NOT_RUNNING, result or "exit status 0, or stopped outside the cluster"
+            return (
+                NOT_RUNNING,
+                result or f"exit status 0, or stopped outside the cluster; {_JOB_HINT}",
+            )
 
         if load_state in _UNUSABLE:
             return NOT_RUNNING, f"{unit} is {state}, and its unit file is {load_state}"

@@ -120,6 +120,9 @@ def _visible_state(context: RequestContext, readable: Cib) -> DaemonFacts:
             fault["reason"] = "only an administrator can see the reason"
         readable_ids = {element.get("id", "") for element in ids}
         facts = without_details(facts, readable_ids)
+        cluster["job_records"] = {
+            id: record for id, record in cluster["job_records"].items() if id in readable_ids
+        }
         for node in nodes:
             node["agent_health"] = {
                 id: line for id, line in node["agent_health"].items() if id in readable_ids

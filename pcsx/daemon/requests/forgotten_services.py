@@ -12,7 +12,7 @@ from pcsx.daemon.state.node_states import failed
 from pcsx.daemon.state.records import OpRecord
 from pcsx.errors import Finding, Refused
 from pcsx.protocol import Cleanup
-from pcsx.services.catalog import COMMAND_AGENTS, NAMING_AGENTS
+from pcsx.services.catalog import COMMAND_AGENTS, NAMING_AGENTS, SCHEDULED_AGENTS
 from pcsx.values import parse_bool
 
 
@@ -33,7 +33,7 @@ def require_safe_cleanup(state: ClusterState, request: Cleanup, ids: Collection[
 
         # A container may be released on purpose. An application's unit exists only for the cluster.
         replacements = find_replacements(cib, record.agent, configured - running)
-        if record.agent in COMMAND_AGENTS or any(replacements):
+        if record.agent in COMMAND_AGENTS | SCHEDULED_AGENTS or any(replacements):
             text = (
                 f"{id} is still running on {node_name}, and its agent finds it only by that name. "
                 "If the cluster forgot it, a new name would start it a second time"

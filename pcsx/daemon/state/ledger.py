@@ -33,6 +33,7 @@ from pcsx.daemon.state.compression import packed, unpacked
 from pcsx.daemon.state.event_history import EventHistory, HistoryEvent, HistoryWritten
 from pcsx.daemon.state.failure_fencings import CausesForgotten, FailureFencings, FencingCause
 from pcsx.daemon.state.incidents import IncidentComposed, IncidentDelivered, Incidents
+from pcsx.daemon.state.job_records import JobRecords, JobRecordSwapped
 from pcsx.daemon.state.ownership import Claim, ClaimsChanged, OwnershipRecord
 from pcsx.daemon.state.remote_registry import (
     DeletedResource,
@@ -262,6 +263,7 @@ Fact = (
     | ClaimsChanged
     | ReachRecord
     | LastNodesChanged
+    | JobRecordSwapped
 )
 
 _CODEC: Final[Codec[Fact]] = Codec(
@@ -302,6 +304,7 @@ _CODEC: Final[Codec[Fact]] = Codec(
         # From level 7 on:
         104: ReachRecord,
         105: LastNodesChanged,
+        111: JobRecordSwapped,
     },
 )
 
@@ -405,6 +408,7 @@ class Ledger:
         self.tickets: dict[str, dict[str, str]] = {}
         """The state of each ticket known at this site."""
         self.remotes = RemoteRegistry()
+        self.job_records = JobRecords()
 
         self.fencings: dict[int, Fencing] = {}
         """Cases by number: the open ones, and the newest `HISTORY_MAX` closed ones."""
@@ -478,6 +482,8 @@ class Ledger:
                 for resource in deleted:
                     self.last_nodes.pop(resource, None)
                 self.last_nodes |= {resource: (node, boot) for resource, node, boot in running}
+            case JobRecordSwapped():
+                self.job_records.apply(index, fact)
             case TicketDecided():
                 self._change_ticket(fact)
             case RemoteKeyAdded():
@@ -509,6 +515,8 @@ class Ledger:
     def _forget_deleted_resources(self) -> None:
         if self.failure_fencings.resources:
             self.failure_fencings.retain_only(history_ids(self.replica.cib))
+        if self.job_records:
+            self.job_records.retain_only(history_ids(self.replica.cib))
 
     def _change_ticket(self, fact: TicketDecided) -> None:
         new = fact.change.applied(self.tickets.get(fact.ticket), fact.wall_s)
@@ -635,6 +643,8 @@ class Ledger:
             plain["claims"] = claims
         if self.last_nodes:
             plain["last_nodes"] = sorted(self.last_nodes.items())
+        if self.job_records:
+            plain["job_records"] = self.job_records.to_json()
         if self.event_history.count:
             plain["story"] = self.event_history.to_json()  # the key that release 0.3 chose
             plain["incidents"] = self.incidents.to_json()
@@ -678,6 +688,7 @@ class Ledger:
             for id, (agent, params) in plain.get("deleted_remote_resources", ())
         }
 
+        ledger.job_records = JobRecords(plain.get("job_records", ()))
         ledger.failure_fencings = FailureFencings(plain.get("failure_fencings", ()))
         ledger.standby_failures = restore_failures(plain.get("standby_failures", ()))
         ledger.unproven_checks = set(plain.get("unproven_checks", ()))

@@ -96,6 +96,7 @@ def cluster_of(
         "alerts_waiting": len(cluster_state.ledger.incidents.outbox),
         "unconfirmed": pending_undos(cluster_state.ledger),
         "unproven_checks": sorted(cluster_state.ledger.unproven_checks),
+        "job_records": cluster_state.ledger.job_records.read_all(),
         "recovery": recovery_of(cluster_state, controller, devices),
         "fencing": fencing_summary(
             cluster_state, len(devices.devices), watchdog_timeout_ms=devices.watchdog_timeout_ms

@@ -30,14 +30,14 @@ Properties = Mapping[str, str]
 
 def start_timeout_s(unit: Properties) -> int:
     """Return a timeout for the start operation that outlasts systemd's own."""
-    return max(_parse_seconds(unit.get("TimeoutStartUSec", "")), DEFAULT_TIMEOUT_S) + _MARGIN_S
+    return max(parse_seconds(unit.get("TimeoutStartUSec", "")), DEFAULT_TIMEOUT_S) + _MARGIN_S
 
 
 def stop_timeout_s(unit: Properties) -> int:
     """Return a timeout for the stop operation that outlasts systemd's own."""
     # `TimeoutStopSec` applies anew to ExecStop, to the wait after SIGTERM, and to ExecStopPost.
     phases = 1 + sum(bool(unit.get(name)) for name in ("ExecStop", "ExecStopPost"))
-    longest_s = phases * _parse_seconds(unit.get("TimeoutStopUSec", ""))
+    longest_s = phases * parse_seconds(unit.get("TimeoutStopUSec", ""))
     return max(longest_s, DEFAULT_TIMEOUT_S) + _MARGIN_S
 
 
@@ -57,7 +57,7 @@ def check_stop_is_limited(name: str, unit: Properties) -> Iterator[Unmet]:
 
 def check_stop_timeout(name: str, unit: Properties, operation_ms: int) -> Iterator[Unmet]:
     """Require that the stop operation outlasts a unit that asks for more than the default time."""
-    unit_s = _parse_seconds(unit.get("TimeoutStopUSec", ""))
+    unit_s = parse_seconds(unit.get("TimeoutStopUSec", ""))
     if unit_s > DEFAULT_TIMEOUT_S and 1000 * unit_s >= operation_ms:
         text = (
             f"{name} has TimeoutStopSec={unit_s}, but its stop operation fails after "
@@ -66,7 +66,7 @@ def check_stop_timeout(name: str, unit: Properties, operation_ms: int) -> Iterat
         yield Unmet(text, is_risk=True)
 
 
-def _parse_seconds(text: str) -> int:
+def parse_seconds(text: str) -> int:
     """Return the seconds in a time span such as `2min 30s`; 0 if it is missing or infinite."""
     parts = re.findall(r"(\d+(?:\.\d+)?)([a-z]+)", text)
     return ceil(sum(float(number) * _SECONDS.get(suffix, 0) for number, suffix in parts))

@@ -20,6 +20,7 @@ from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
 from pcsx.services.app.config import APP_AGENT, PARAMETERS, Application
 from pcsx.services.app.readiness import UNWATCHED, is_unwatched
+from pcsx.services.job.service import JOB_AGENT
 from pcsx.services.recipes.common_parts import GroupPart, UnitServer
 from pcsx.services.recipes.part import CheckPart, Gathered, RecipePart
 from pcsx.services.recipes.template import (
@@ -53,6 +54,8 @@ class ApplicationServer(UnitServer):
     def gather(self, values: Values, cib: Cib | None, nodes: Sequence[MachineFacts]) -> Gathered:
         """Return the timeouts that a unit needs, and the errors in how it stops."""
         name = values["unit"]
+        if values.get("is_job"):  # `job/parts.py` describes the resource
+            return {}, []
         if not name:
             return {}, [*_check_shell_syntax(values)]
 
@@ -73,6 +76,8 @@ class ApplicationServer(UnitServer):
     def derive(self, values: Values) -> Values:
         if bool(values["command"]) == bool(values["unit"]):
             raise invalid_value("command", "the recipe app needs either command= or unit=", HINT)
+        if values.get("is_job"):
+            return {}
         return _describe_unit(values) if values["unit"] else _describe_command(values)
 
     def owned_settings(self, values: Values) -> Mapping[str, Sequence[str]]:
@@ -227,7 +232,7 @@ def _find_renamed_part(values: Values, cib: Cib) -> tuple[str, str] | None:
                 return group.get("id", ""), id
             continue
         for member in members:
-            if server not in members and agent_of(cib, member) in (APP_AGENT, unit):
+            if server not in members and agent_of(cib, member) in (APP_AGENT, JOB_AGENT, unit):
                 original = member.removesuffix("-server")
                 return (member, server) if original == member else (id, original)
         for member in members:

@@ -24,6 +24,11 @@ def unmet_by_resource(params: Mapping[str, str], node: MachineFacts) -> Iterator
         application = Application.parse(params)
     except ValueError:
         return  # the agent's validation reports it
+    yield from unmet_by_application(application, node)
+
+
+def unmet_by_application(application: Application, node: MachineFacts) -> Iterator[Unmet]:
+    """Require the same for an *application* that has been parsed."""
     yield from needs.process(node, application.argv[:1], application.user, application.directory)
     if path := application.env_file:
         yield from needs.path(node, path, "file")

@@ -6,6 +6,8 @@ from typing import Final
 
 from pcsx.services.app.config import STOP_TIMEOUT
 from pcsx.services.app.parts import HINT, ApplicationGroup, ApplicationServer
+from pcsx.services.job.config import DRAIN_TIMEOUT
+from pcsx.services.job.parts import JobPlacement, ScheduledJob
 from pcsx.services.recipes.common_parts import ClientCheck
 from pcsx.services.recipes.recipe import Recipe
 from pcsx.services.recipes.template import Values, service_values
@@ -13,11 +15,15 @@ from pcsx.services.virtual_ip.parts import OptionalAddress
 from pcsx.services.volume.parts import DATA_VALUES, MirroredData
 
 _VALUES: Final = f"""command=: the program and its arguments; it must stay in the foreground
-    unit=: an existing systemd unit, instead of command
+    unit=: an existing systemd unit or timer, instead of command
     user=: the user who runs the command; defaults to root
     directory=: the working directory of the command
     env_file=: a file on each node with the command's environment variables
     stop_timeout=: the time between SIGTERM and SIGKILL; defaults to {STOP_TIMEOUT}
+    schedule=: run the command as a job, at a crontab's five fields or a systemd calendar event
+    timezone=: the time zone of a job's schedule; defaults to that of the nodes
+    drain_timeout=: how long a move waits for a job's run; defaults to {DRAIN_TIMEOUT}
+    with=: the service on whose node a job runs
     ip=: a virtual IP that moves with the program
     prefix=: the prefix length of the network, such as 24
     nic=: the interface for the virtual IP
@@ -29,6 +35,8 @@ _VALUES: Final = f"""command=: the program and its arguments; it must stay in th
 
 def _advice(values: Values) -> str:
     id = values["id"]
+    if values.get("is_job"):
+        return f"To see when {id} is due, run pcsx status. To try it, run pcsx job run {id} --wait."
     return f"To see where {id} is running, run pcsx status. To read its output, run pcsx logs {id}."
 
 
@@ -37,7 +45,9 @@ RECIPE: Final = Recipe(
     "Your own program, from a command or a systemd unit",
     service_values(_VALUES),
     parts=(
+        ScheduledJob(),
         ApplicationGroup(OptionalAddress(HINT), ApplicationServer(ClientCheck(HINT))),
+        JobPlacement(),
         MirroredData(),
     ),
     advice=_advice,

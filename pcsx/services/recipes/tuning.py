@@ -43,7 +43,8 @@ def _list_derived_timeouts(present: Cib, desired: Cib, id: str) -> set[str]:
     names = {"migrate_to"}  # it grows with the guest's memory
     old = every_parameter(present, id)
     new = every_parameter(desired, id)
-    for parameter, operation in (("stop_timeout", "stop"), ("directories", "promote")):
+    operations = {"stop_timeout": "stop", "drain_timeout": "stop", "directories": "promote"}
+    for parameter, operation in operations.items():
         if old.get(parameter) != new.get(parameter):
             names.add(operation)
     return names

@@ -5,11 +5,13 @@ from __future__ import annotations
 from typing import TypedDict
 
 from pcsx.agents.invoke import unit_of_resource
+from pcsx.cib.edit.read import every_parameter
 from pcsx.cib.security.secrets import secrets_of
 from pcsx.errors import Failed
 from pcsx.pe.model import Primitive
 from pcsx.readiness.machine.facts import MachineFacts
-from pcsx.services.catalog import COMMAND_AGENTS
+from pcsx.services.catalog import COMMAND_AGENTS, SCHEDULED_AGENTS
+from pcsx.services.job.config import command_unit, runner_unit
 from pcsx.shell.agents.secrets import private_in
 from pcsx.shell.context import CommandContext
 from pcsx.text.plain_text import one_line
@@ -36,7 +38,39 @@ def read_journal(
     else:  # the tag under which OCF agents write to syslog
         query = "tag-journal"
         source = f"{agent}({primitive.base_id})"
+    return _read_source(run, primitive, node, facts, query, source)
 
+
+def read_journals(
+    run: CommandContext, primitive: Primitive, node: str, facts: MachineFacts
+) -> list[ServiceJournal]:
+    """Return that journal, and for a job or a timer, that of the service that does the work."""
+    id = primitive.base_id
+    if primitive.agent in SCHEDULED_AGENTS:
+        timer = every_parameter(run.cib(), id).get("timer")
+        units = [_find_triggered_unit(facts, timer) if timer else command_unit(id), runner_unit(id)]
+        return [_read_source(run, primitive, node, facts, "unit-journal", unit) for unit in units]
+
+    journals = [read_journal(run, primitive, node, facts)]
+    if (unit := unit_of_resource(primitive.agent, id)).endswith(".timer"):
+        service = _find_triggered_unit(facts, unit)
+        journals.append(_read_source(run, primitive, node, facts, "unit-journal", service))
+    return journals
+
+
+def _find_triggered_unit(facts: MachineFacts, timer: str) -> str:
+    default = timer.removesuffix(".timer") + ".service"
+    return facts.unit_properties("unit", timer).get("Unit") or default
+
+
+def _read_source(
+    run: CommandContext,
+    primitive: Primitive,
+    node: str,
+    facts: MachineFacts,
+    query: str,
+    source: str,
+) -> ServiceJournal:
     output = facts.query(query, source)
     if output.status:
         raise Failed(output.err.strip() or f"journalctl exited with status {output.status}")

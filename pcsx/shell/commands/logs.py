@@ -40,7 +40,8 @@ def show_logs(run: Run, words: list[str]) -> None:
             if entry["resource"].partition(":")[0] == id and entry["timeout_ms"]
         ]
         nodes = [node] if node else _nodes_where_it_ran(run.cib(), id, recorded)
-        journals += filter(None, (_read_journal(run, primitive, name) for name in nodes))
+        for name in nodes:
+            journals += _read_journals(run, primitive, name)
 
     run.give({"journals": journals, "operations": operations})
     for journal in journals:
@@ -77,18 +78,18 @@ def _nodes_where_it_ran(cib: Cib, id: str, operations: list[NodeOperation]) -> l
     return sorted({*started, *nodes_of(cib, id), *(entry["node"] for entry in operations)})
 
 
-def _read_journal(run: Run, primitive: Primitive, node: str) -> ServiceJournal | None:
+def _read_journals(run: Run, primitive: Primitive, node: str) -> list[ServiceJournal]:
     """Return the last journal lines of *primitive* on *node*; warn if they cannot be read."""
-    from pcsx.shell.agents.journal import read_journal
+    from pcsx.shell.agents.journal import read_journals
     from pcsx.shell.agents.machine_facts import facts_of
 
     try:
-        return read_journal(run, primitive, node, facts_of(node))
+        return read_journals(run, primitive, node, facts_of(node))
     except NoCluster:
         raise
     except PcsxError as error:
         run.warn(f"cannot read the journal on {node} ({error})", code="no-diary", subject=node)
-        return None
+        return []
 
 
 command = top_level_command(

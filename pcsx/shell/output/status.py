@@ -15,6 +15,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from pcsx.shell.base.called import is_called
 from pcsx.shell.output.readiness import hint_lines, table_lines
+from pcsx.shell.output.service_details import service_lines
 from pcsx.status.expected_resources import expected_to_run, is_running
 
 TYPE_CHECKING = False
@@ -35,6 +36,8 @@ PROBLEMS_MAX: Final = 10
 """The maximum number of problems in the short form; `--full` shows all."""
 HEALTH_MAX: Final = 6
 """The maximum number of lines of agents' health in the short form."""
+SERVICES_MAX: Final = 6
+"""The maximum number of services whose details are in the short form."""
 
 
 def is_brief() -> bool:
@@ -61,6 +64,11 @@ def screen(value: Status, *, signs: Mapping[str, str], width: int = 0) -> list[s
         f"{name:<{size}}  {_join_to_width(items, width - size - 2)}".rstrip()
         for name, items in rows
     ]
+
+    if services := value.get("services", []):
+        lines += ["", *(line[:width] for line in service_lines(services[:SERVICES_MAX]))]
+        if len(services) > SERVICES_MAX:
+            lines.append(f"and {len(services) - SERVICES_MAX} more: pcsx status --full")
 
     if health := [*_health_lines(value)]:
         lines += ["", *(line[:width] for line in health[:HEALTH_MAX])]
@@ -367,6 +375,8 @@ def status_lines(
     if _has_unknown_state(value):
         running = [f"  {resource['id']}: unknown" for resource in value["resources"]]
     lines += ["", "Resources:", *(running or ["  none"])]
+    if services := service_lines(value.get("services", [])):
+        lines += ["", "Services:", *(f"  {line}" for line in services)]
     if health := [*_health_lines(value)]:
         lines += ["", "Health:", *(f"  {line}" for line in health)]
     if value["tickets"]:

@@ -4,6 +4,7 @@
 // describes the fields of rows and nodes.
 
 import {$, el} from "./dom.js";
+import {drawService} from "./service.js";
 
 const SIGNS = {
   runs: ["●", ""], promoted: ["◆", "promoted"], starting: ["▷", "starting"], stopping: ["◁", "stopping"],
@@ -124,7 +125,8 @@ function drawRow(row, plan, nodes, restarted) {
       el("small", {class: `health ${severity}`}, `${severity ? "! " : ""}${row.parts.length > 1 ? `${part}: ` : ""}${text}`)));
   });
   const note = row.note ? el("small", {class: `note ${row.level}`, role: "gridcell"}, row.note) : null;
-  return el("div", {class: `row ${row.level}${row.power ? " power" : ""}`, role: "row", dataset: {id: row.id}}, name, ...cells, note);
+  return el("div", {class: `row ${row.level}${row.power ? " power" : ""}`, role: "row", dataset: {id: row.id}}, name, ...cells,
+    row.service ? drawService(row.service) : null, note);
 }
 
 // Draw the parts that run in a cell, or would start or stop there, grouped by state.
@@ -149,7 +151,11 @@ function drawParts(row, parts, planned, restarted) {
 function drawState(row, state, names) {
   const [status, change] = state.split(" ");
   const [sign, word] = SIGNS[status];
-  const labels = names.map((name) => shortName(row, name)).filter(Boolean);
+  // The line below the row says what a recipe's parts are, better than "ip server" does.
+  const isWhole = row.service && row.kind === "group" && names.length === row.parts.length
+    && names.every((name) => name.startsWith(`${row.id}-`));
+  const wholeLabel = status === "runs" && !change ? [row.service?.jobs.length ? "scheduled" : "running"] : [];
+  const labels = isWhole ? wholeLabel : names.map((name) => shortName(row, name)).filter(Boolean);
   const more = labels.length > NAMES_MAX ? ` +${labels.length - NAMES_MAX + 1}` : "";
   const label = (more ? labels.slice(0, NAMES_MAX - 1) : labels).join(" ") + more;
   const note = change === "comes" && word ? "will start and be promoted" : CHANGES[change] ?? word;
@@ -168,7 +174,7 @@ function shortName(row, part) {
 // Return a predicate for the rows to show. The text matches part of a name, or a whole node name.
 function filter() {
   const text = $("filter").value.trim().toLowerCase(), onlyProblems = $("wrong").checked;
-  return (row) => (!text || [row.id, ...row.parts].some((name) => name.toLowerCase().includes(text)) || Object.keys(row.on).some((node) => node.toLowerCase() === text))
+  return (row) => (!text || [row.id, ...row.parts, ...row.service?.addresses ?? []].some((name) => name.toLowerCase().includes(text)) || Object.keys(row.on).some((node) => node.toLowerCase() === text))
     && (!onlyProblems || row.level === "critical" || row.level === "warning");
 }
 

@@ -1,0 +1,1 @@
+"""Scheduled jobs, which run on one node and never overlap or repeat."""

@@ -1,0 +1,76 @@
+"""Check whether a node could run a job, also that of a plain `systemd:NAME.timer` resource."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from typing import Final
+
+from pcsx.readiness.machine import needs
+from pcsx.readiness.machine.facts import MachineFacts
+from pcsx.readiness.machine.needs import Unmet
+from pcsx.readiness.machine.service_checks import ServiceChecks, check_settings
+from pcsx.readiness.machine.units import UnitNeeds
+from pcsx.readiness.start_checks import StartCheck
+from pcsx.services.app.readiness import unmet_by_application
+from pcsx.services.job.config import Job, TimerSettings, first_command_of
+
+
+def unmet_by_job(params: Mapping[str, str], node: MachineFacts) -> Iterator[Unmet]:
+    """Require a valid schedule, and what the job's command or service needs."""
+    try:
+        job = Job.parse(params)
+    except ValueError:
+        return  # the agent's validation reports it
+
+    if job.application is None:
+        yield from needs.not_enabled(node, job.timer)
+        yield from _unmet_by_timer(job.timer, node)
+        yield from _unmet_by_calendar(f"daily {job.timezone}", node)
+        return
+
+    for calendar in job.calendars:
+        yield from _unmet_by_calendar(calendar, node)
+    yield from unmet_by_application(first_command_of(job.application), node)
+
+
+def _unmet_by_calendar(calendar: str, node: MachineFacts) -> Iterator[Unmet]:
+    output = node.query("calendar", calendar)
+    if output.status == 127:
+        yield Unmet("the program systemd-analyze is not installed")
+    elif output.status:
+        yield Unmet(f"systemd does not accept the schedule or the time zone in '{calendar}'")
+    elif re.search(r": never$", output.out, re.MULTILINE):
+        yield Unmet(f"the schedule '{calendar}' is never due again", is_risk=True)
+
+
+def _unmet_by_timer(timer: str, node: MachineFacts) -> Iterator[Unmet]:
+    settings = TimerSettings.parse(node.query("timer", timer).out)
+    if settings is None:
+        yield Unmet(f"the unit {timer} is not installed, or is masked or invalid")
+    else:
+        yield from UnitNeeds(node, settings.service).unmet(is_clone=False)
+
+
+def check_plain_timer(check: StartCheck, node: MachineFacts) -> Iterator[Unmet]:
+    """Check the service of a timer that is a resource by itself, and report its failure."""
+    standard, _, timer = check.agent
+    if standard not in ("systemd", "service") or not timer.endswith(".timer"):
+        return
+    settings = TimerSettings.parse(node.query("timer", timer).out)
+    if settings is None:
+        return  # the timer's own checks report it
+
+    # The timer would start all the same, so these must not keep it from a node.
+    for unmet in UnitNeeds(node, settings.service).unmet(is_clone=check.is_clone):
+        yield unmet._replace(is_risk=True)
+
+    is_failed = node.unit_properties("job-result", settings.service).get("ActiveState") == "failed"
+    if is_failed and node.unit_properties("job-result", timer).get("ActiveState") == "active":
+        text = f"the last run of {settings.service} failed"
+        yield Unmet(text, f"journalctl -u {settings.service}", is_risk=True)
+
+
+CHECKS: Final = ServiceChecks(
+    needs={"ocf:pcsx:job": check_settings(unmet_by_job)}, every_round=check_plain_timer
+)

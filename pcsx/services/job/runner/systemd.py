@@ -1,0 +1,50 @@
+"""Read and control systemd units through systemctl."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+from pathlib import Path
+from typing import Final
+
+from pcsx.services.ocf.call import ActionFailed
+
+UNIT_DIRECTORY: Final = Path("/run/systemd/system")
+
+
+def systemctl(*arguments: str, check: bool = True) -> str:
+    """Return the output of systemctl. With *check*, raise `ActionFailed` if it fails."""
+    result = subprocess.run(
+        ["systemctl", *arguments],
+        env=os.environ | {"LC_ALL": "C"},
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    if check and result.returncode:
+        reason = " ".join(result.stderr.split()) or f"exit status {result.returncode}"
+        raise ActionFailed(f"systemctl {arguments[0]} failed ({reason})")
+    return result.stdout
+
+
+def read_properties(unit: str, *names: str) -> dict[str, str]:
+    """Return the properties *names* of *unit*."""
+    output = systemctl("show", f"--property={','.join(names)}", "--", unit)
+    return dict(line.partition("=")[::2] for line in output.splitlines())
+
+
+def find_active(*units: str) -> list[str]:
+    """Return those of *units* that are running, starting or stopping, or are queued to."""
+    output = systemctl("show", "--property=ActiveState,Job", "--", *units)
+    active = []
+    for unit, block in zip(units, output.strip().split("\n\n"), strict=True):
+        properties = dict(line.partition("=")[::2] for line in block.splitlines())
+        if properties["ActiveState"] not in ("inactive", "failed") or properties.get("Job"):
+            active.append(unit)
+    return active
+
+
+def has_processes(unit: str) -> bool:
+    """Return whether *unit* has processes, which some can leave behind when they stop."""
+    count = read_properties(unit, "TasksCurrent").get("TasksCurrent", "")
+    return count.isdecimal() and 0 < int(count) < 1 << 32  # the largest number means none

@@ -1,0 +1,65 @@
+"""The status shows each service's address, port, data and schedule, and its job's problems."""
+
+from __future__ import annotations
+
+from pcsx.services.job.rules import JobRules, JobSchedule
+from pcsx.status.alarms import alarms_of
+from pcsx.status.job_problems import job_problems
+from tests.shell.support import Shell, shell
+
+__all__ = ["shell"]
+
+JOB = "recipe app backup command=/opt/backup schedule=@daily timezone=UTC"
+
+
+def status_of(shell: Shell) -> dict:
+    return shell("status --json").json["data"]
+
+
+def details(shell: Shell) -> dict[str, tuple]:
+    services = status_of(shell)["services"]
+    return {item["id"]: (item["addresses"], item["ports"], item["data"]) for item in services}
+
+
+def test_service_has_its_address_its_own_ports_and_its_file_system(shell: Shell):
+    shell.must(
+        "recipe app shop command=/a ip=192.0.2.9 port=51820/udp",
+        "resource check add shop https://me:secret@127.0.0.1/",
+        "resource check add shop tcp://db.example:5432",
+        "resource create disk ocf:heartbeat:Filesystem directory=/srv/a,b --force --group shop",
+        "resource create other ocf:pcsx:dummy --force",
+    )
+    assert details(shell) == {"shop": (["192.0.2.9"], ["51820/udp", "443/tcp"], ["/srv/a,b"])}
+    assert "shop  address 192.0.2.9, port 51820/udp 443, data /srv/a,b" in shell("status").out
+
+
+def test_colocated_address_and_volume_belong_to_the_service(shell: Shell):
+    shell.must(
+        "resource create db ocf:pcsx:postgresql --force promotable",
+        "resource create db-ip ocf:pcsx:virtual-ip ip=192.0.2.9 --force",
+        "constraint colocation add db-ip with Promoted db-clone",
+        "recipe app shop command=/a",
+        "resource create vol ocf:pcsx:volume directories=/a,/b --force promotable",
+        "constraint colocation add shop with Promoted vol-clone",
+    )
+    assert details(shell) == {
+        "db-clone": (["192.0.2.9"], ["5432/tcp"], []),
+        "shop": ([], [], ["/a", "/b"]),
+    }
+
+
+def test_missed_runs_and_a_wrong_clock_are_problems_that_alert(shell: Shell):
+    shell.must(JOB)
+    assert "backup  schedule @daily (UTC)" in shell("status").out
+    status = status_of(shell)
+    assert not [*job_problems(status)]
+
+    def rules(now_s: int) -> JobRules:
+        return JobRules("n1", now_s, JobSchedule(["x"]), lambda _, after, n: [10, 20, 99][:n])
+
+    (job,) = status["services"][0]["jobs"]
+    job["troubled_runs"] = rules(25).take_over(rules(1).take_over(None))["runs"]
+    job["settled_s"] = 1 << 33
+    status["problems"] = missed, clock = [*job_problems(status)]
+    assert "the 2 runs from" in missed["text"] and "pcsx job run backup" in missed["next"]
+    assert clock["kind"] == "job-clock" and len([*alarms_of(status)]) == 2
