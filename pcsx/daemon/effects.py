@@ -419,6 +419,8 @@ class Resolve:
 
     ticket: int
     names: tuple[str, ...]
+    routes: tuple[str, ...] = ()
+    """Further addresses for which to look up the route."""
 
 
 @dataclass(frozen=True, slots=True)

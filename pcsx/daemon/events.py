@@ -255,6 +255,8 @@ class StreamOpened:
     stream: int
     peer: str
     incoming: bool
+    local: str = ""
+    """This machine's address in the connection, if it is known."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -318,6 +320,8 @@ class Resolved:
     answers: tuple[tuple[str, tuple[str, ...]], ...]
     interfaces: tuple[str, ...] = ()
     """The addresses of this machine, such as `192.0.2.1/24`, the best first."""
+    sources: tuple[tuple[str, str], ...] = ()
+    """(address, source): from where this machine would send to each answer and to each route."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -26,6 +26,11 @@ def is_link_down(link: LinkStats, timers: Profile) -> bool:
     return link["silent_ms"] is None or link["silent_ms"] > timers.down_ms or not link["reaches"]
 
 
+def is_below_limit(size: int, limit: int) -> bool:
+    """Return whether packets stop at *size*, although a larger probe is within *limit*."""
+    return any(size < probed <= limit for probed in PACKET_SIZES)
+
+
 class LinkQuality:
     """Tracks the quality of one link to a peer, until that peer's daemon restarts."""
 
@@ -71,7 +76,7 @@ class LinkQuality:
         limit = self._working_size if route_size is None else route_size
 
         # A link is healthy if every probe that is within the limit gets through.
-        is_too_small = any(size < probed <= limit for probed in PACKET_SIZES)
+        is_too_small = is_below_limit(size, limit)
         if not is_too_small:
             self._working_size = size
             self._too_small_since_ms = None

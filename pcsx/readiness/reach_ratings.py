@@ -9,7 +9,6 @@ from pcsx.common import problem_kinds as kinds
 from pcsx.common.problems import Problem, new_problem
 from pcsx.readiness.assessment import Assessment, Grade
 from pcsx.readiness.model import AddressReach
-from pcsx.text.listing import listed
 
 _CHOICES: Final = (
     "Check the firewall. ARP moves no address on rented machines, so there choose via=none, "
@@ -51,9 +50,9 @@ def assess_reach(
 def never_reached_problem(id: str, reach: AddressReach) -> Problem:
     """Return the warning that no other node has reached the virtual IP *id*."""
     text = (
-        f"No other node has ever reached {id} at {describe_target(reach)}, so clients might not "
-        f"either (it is on {reach['node']}, tried from {listed(reach['tried_from'])}). {_CHOICES} "
-        "If only clients are allowed to connect, declare that."
+        f"No other node has ever reached {id} at {describe_target(reach)} on {reach['node']}, so "
+        f"clients might not either. {_CHOICES} If clients do reach it, and only the nodes are "
+        "locked out, declare that."
     )
     return new_problem(kinds.NEVER_REACHED, text, nodes=[reach["node"]], resources=[id])
 

@@ -132,6 +132,7 @@ def judge_reach(
     own = others.pop(seen.holder, ReachResult(seen.holder, endpoint.address))
     is_listening = is_success(own.open_ports, known)
     open_ports = {port for result in others.values() for port in result.open_ports}
+    open_ports.intersection_update(probed_ports(endpoint))  # the ports may have just changed
 
     state = _choose_state(endpoint, seen, others, is_success(open_ports, known), is_listening)
     if state == "reached":

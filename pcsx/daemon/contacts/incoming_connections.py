@@ -20,7 +20,7 @@ from typing import Any
 
 from pcsx.daemon.contacts.contacts import AskNode, Contacts
 from pcsx.daemon.effects import DiscardClusterState, Effect, SendToHeart
-from pcsx.daemon.events import StreamOpened
+from pcsx.daemon.events import ChildExited, StreamOpened
 from pcsx.daemon.joining import announcements, original
 from pcsx.daemon.joining.acceptor import ConnectionAcceptor
 from pcsx.daemon.joining.answers_to_nodes import (
@@ -28,7 +28,12 @@ from pcsx.daemon.joining.answers_to_nodes import (
     answer_as_stopped_node,
 )
 from pcsx.daemon.joining.join import check_newcomer
-from pcsx.daemon.joining.moved_addresses import addresses_as_json, moved
+from pcsx.daemon.joining.moved_addresses import (
+    addresses_as_json,
+    moved,
+    parse_probe_output,
+    probe_command,
+)
 from pcsx.daemon.joining.outcomes import (
     ConfirmCode,
     EnterCluster,
@@ -45,6 +50,7 @@ from pcsx.daemon.joining.outcomes import (
 from pcsx.daemon.joining.snapshot_transfer import encode_snapshot, snapshot_as_json
 from pcsx.daemon.joining.start_stop import error_as_answer, result_as_answer
 from pcsx.daemon.joining.survey import is_numeric
+from pcsx.daemon.joining.translation import NAT_HINT, behind_nat, is_translated, with_host
 from pcsx.daemon.life_cycle import LifeCycle
 from pcsx.daemon.member.member import Member
 from pcsx.daemon.ports.dialogue import error_answer
@@ -54,6 +60,7 @@ from pcsx.errors import Failed, PcsxError
 from pcsx.protocol import NodeAdmit
 from pcsx.ring.admission_proofs import verify_chain
 from pcsx.ring.cipher_suites import CipherSuite
+from pcsx.ring.config import Address
 from pcsx.ring.port import Note, Priority, Snapshot
 from pcsx.ring.transport.first_trust import public_of, vouched
 from pcsx.ring.transport.frames import AskStats
@@ -196,7 +203,34 @@ class IncomingConnections:
             error = {"error": f"the cluster rejected this node: {fault}"}
             return self._send(newcomer.stream, error)
 
-        hosts = tuple(f"{host} {port}" for host, port in filter(None, addresses))
+        links = [Address(host, port) for host, port in filter(None, addresses)]
+        source = str(introduction.get("source", ""))
+        if is_translated(source, newcomer.host) and links[0].host in (source, newcomer.host):
+            return self._admit_if_routed(newcomer, name, with_host(links, source))
+        return self._request_admission(newcomer, name, links, now)
+
+    def _admit_if_routed(
+        self, newcomer: JoinRequested, name: str, links: list[Address]
+    ) -> list[Effect]:
+        """Admit a node that has connected through NAT, if it also answers at its own address."""
+        member = self._life_cycle.member
+        own_host = member.cluster_state.config.node(member.me).addresses[0].host if member else ""
+
+        def on_probe_exit(event: ChildExited) -> list[Effect]:
+            # In another private network, the node may well have the address of a member.
+            if any(parse_probe_output(event.exit)) or links[0].host == own_host:
+                text = behind_nat(name, newcomer.host, links[0].host)
+                error = {"error": f"the cluster rejected this node: {text}", "hint": NAT_HINT}
+                return self._send(newcomer.stream, error)
+            return self._request_admission(newcomer, name, links, self._life_cycle.now)
+
+        probe = probe_command(self._life_cycle.host.python, [own_host], links[:1])
+        return self._life_cycle.run_query(probe, on_probe_exit)
+
+    def _request_admission(
+        self, newcomer: JoinRequested, name: str, links: list[Address], now: Now
+    ) -> list[Effect]:
+        hosts = tuple(f"{link.host} {link.port}" for link in links)
         request = NodeAdmit(newcomer.token.hex(), name, hosts, newcomer.key.hex())
         return self._serve_request(request, partial(self._answer_newcomer, newcomer, name), now)
 

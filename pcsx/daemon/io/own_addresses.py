@@ -42,15 +42,18 @@ def own_addresses() -> tuple[str, ...]:
 
 def routed_addresses() -> list[str]:
     """Return the source addresses of this machine's default routes. No packet is sent."""
-    addresses = []
-    for family, target in ((socket.AF_INET, "192.0.2.1"), (socket.AF_INET6, "2001:db8::1")):
-        try:
-            with socket.socket(family, socket.SOCK_DGRAM) as probe:
-                probe.connect((target, 9))
-                addresses.append(str(probe.getsockname()[0]))
-        except OSError:
-            continue
-    return addresses
+    return [*filter(None, map(source_to, ("192.0.2.1", "2001:db8::1")))]
+
+
+def source_to(host: str) -> str:
+    """Return the source address of the route to the numeric *host*, or "". No packet is sent."""
+    family = socket.AF_INET6 if ":" in host else socket.AF_INET
+    try:
+        with socket.socket(family, socket.SOCK_DGRAM) as probe:
+            probe.connect((host, 9))
+            return str(probe.getsockname()[0])
+    except (OSError, ValueError):
+        return ""
 
 
 def disconnected_interfaces() -> frozenset[str]:

@@ -152,7 +152,8 @@ class Streams:
         incoming: bool,
     ) -> None:
         self._writers[stream] = writer
-        self._feed(StreamOpened(stream, _host_of(writer), incoming))
+        local = str((writer.get_extra_info("sockname") or ("",))[0])
+        self._feed(StreamOpened(stream, _host_of(writer), incoming, local))
 
         reason = ""
         idle_s = FIRST_MESSAGE_S if incoming else IDLE_S

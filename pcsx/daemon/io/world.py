@@ -40,7 +40,7 @@ from pcsx.daemon.io.discovery import MdnsDiscovery
 from pcsx.daemon.io.disk import Disk
 from pcsx.daemon.io.frame_socket import FrameSocket
 from pcsx.daemon.io.listener import Listener
-from pcsx.daemon.io.own_addresses import own_addresses
+from pcsx.daemon.io.own_addresses import own_addresses, source_to
 from pcsx.daemon.io.pacemaker_watch import PacemakerWatch
 from pcsx.daemon.io.planner import Planner
 from pcsx.daemon.io.readiness_work import ReadinessWork
@@ -824,7 +824,11 @@ class World:
 
         answers = await asyncio.gather(*(asyncio.to_thread(look_up, name) for name in order.names))
         pairs = tuple(zip(order.names, answers, strict=True))
-        self.feed(events.Resolved(order.ticket, pairs, await asyncio.to_thread(own_addresses)))
+        interfaces = await asyncio.to_thread(own_addresses)
+
+        hosts = [*order.routes, *(host for answer in answers for host in answer)]
+        sources = await asyncio.to_thread(lambda: tuple((host, source_to(host)) for host in hosts))
+        self.feed(events.Resolved(order.ticket, pairs, interfaces, sources))
 
     async def _close(self) -> None:
         self._units.close()

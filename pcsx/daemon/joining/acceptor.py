@@ -78,6 +78,8 @@ class _Connection:
     """Whether the user on this node has confirmed the code."""
     serial: int = 0
     """The serial number of the valid admission proof for its key, or 0."""
+    local: str = ""
+    """The address of this machine at which the connection has arrived."""
 
 
 @dataclass(slots=True)
@@ -135,8 +137,8 @@ class ConnectionAcceptor:
     ) -> list[Effect | Outcome]:
         """Handle an event of an incoming stream; return effects and results."""
         match event:
-            case StreamOpened(stream, peer, _):
-                self._connections[stream] = _Connection(peer)
+            case StreamOpened(stream, peer, _, local):
+                self._connections[stream] = _Connection(peer, local=local)
                 return []
             case StreamClosed(stream):
                 self._connections.pop(stream, None)
@@ -445,7 +447,10 @@ class ConnectionAcceptor:
     ) -> list[Effect | Outcome]:
         """Answer the survey on *stream*, with the other cluster *managers* on this machine."""
         me = replace(self._credentials.me, managers=managers)
-        return [*self.send_json(stream, build_survey(me, self.cluster, now.wall))]
+        survey = build_survey(me, self.cluster, now.wall)
+        if connection := self._connections.get(stream):
+            survey |= {"seen_source": connection.peer, "seen_destination": connection.local}
+        return [*self.send_json(stream, survey)]
 
     def _reject(self, stream: int, reason: str) -> list[Effect | Outcome]:
         return [*self.send_json(stream, {"error": reason})]

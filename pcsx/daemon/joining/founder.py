@@ -4,7 +4,7 @@ The stages, whose names also appear in the command's progress lines:
 
 - find: determine the address of each node.
 - trust: authenticate each node, with the bootstrap key or with a code that users compare.
-- survey, judge: query each node's state, and validate the replies.
+- survey, judge: query each node's state, validate the replies, and detect NAT.
 - mint: generate the cluster's UUID, key and initial configuration.
 - adopt: send them to each node, which stores them.
 - ignite, await: start the cluster, and wait until all nodes are online with quorum.
@@ -63,6 +63,7 @@ from pcsx.daemon.joining.survey import (
     choose_suite,
     in_a_cluster,
 )
+from pcsx.daemon.joining.translation import SetupPath, TranslationCheck, with_host
 from pcsx.daemon.ports.dialogue import Credentials, Dialogue, DialogueEnd, DialogueStep, StreamEvent
 from pcsx.daemon.state.ledger import Ledger
 from pcsx.errors import Failed, Finding, PcsxError, Refused, Severity, TimedOut
@@ -83,6 +84,8 @@ CODE_MISMATCH_HINT: Final = "Someone might be intercepting the connection. Nothi
 REFUSED_RETRY_WINDOW_MS: Final = 8_000
 """How long refused connections are retried, in ms, because a daemon may just be starting."""
 RETRY_MS: Final = 200
+MASQUERADED_WAIT_MS: Final = 15_000
+"""How long the nodes get to come online if this node is probably behind NAT, in ms."""
 ROLLBACK_TIMEOUT_MS: Final = 5_000
 """How long to wait for the nodes to roll back a setup that has timed out, in ms."""
 _ACTIVITIES: Final = {
@@ -181,6 +184,8 @@ class Founder:
         self._warnings: list[Finding] = []
         self._error: PcsxError | None = None
         """Why the setup has failed. Once it is set, the founder only waits for the rollback."""
+        self._surveys: dict[str, Survey] = {}
+        self._translation: TranslationCheck | None = None
         self._ring_wait: RingWait | None = None
 
     @property
@@ -375,6 +380,9 @@ class Founder:
         for peer in self.others:
             if peer.dialogue is not None and peer.dialogue.stream == event.stream:
                 return self._on_peer_event(peer, peer.dialogue, event, now)
+
+        if self._translation is not None and not self._translation.is_done:
+            return [*self._translation.step(event), *self._continue_after_translation()]
         return []
 
     def _on_peer_event(
@@ -578,7 +586,37 @@ class Founder:
         lines: list[Effect | Outcome] = [
             ProgressLine("judge", f"warning: {finding.text}") for finding in self._warnings
         ]
-        return lines + self._generate_cluster(surveys)
+        return lines + self._check_translation(surveys)
+
+    def _check_translation(self, surveys: dict[str, Survey]) -> list[Effect | Outcome]:
+        """Begin to find out whether NAT lies between the nodes."""
+        paths = {}
+        for peer in self.others:
+            assert peer.dialogue is not None
+            survey = surveys[peer.node.name]
+            paths[peer.node.name] = SetupPath(
+                peer.dialogue.source, peer.addresses[0], survey.seen_source, survey.seen_destination
+            )
+
+        my_host = self._peers[self.me.name].addresses[0].host
+        self._surveys = surveys
+        self._translation = TranslationCheck(self.me.name, my_host, paths)
+        return [*self._translation.begin(self._numbers), *self._continue_after_translation()]
+
+    def _continue_after_translation(self) -> list[Effect | Outcome]:
+        assert self._translation is not None
+        if not self._translation.is_done or self._error is not None:
+            return []
+        if findings := self._translation.findings:
+            return self._fail(Refused(findings))
+
+        lines: list[Effect | Outcome] = []
+        for name, host in self._translation.own_hosts.items():
+            peer = self._peers[name]
+            text = f"{name} is {host} (a router translates {peer.addresses[0].host} to it)"
+            lines.append(ProgressLine("judge", text))
+            peer.addresses = with_host(peer.addresses, host)
+        return lines + self._generate_cluster(self._surveys)
 
     def _survey_self(self, now: Now) -> Survey:
         answer = build_survey(self.me, self._existing_cluster, now.wall)
@@ -687,6 +725,8 @@ class Founder:
             return self._adopt([other for other in self._peers.values() if not other.is_adopted])
 
         self._ring_wait = RingWait(self._config, now)
+        if self._translation is not None and self._translation.suspicion:
+            self._stage_deadline_ms = min(self._stage_deadline_ms, now.ms + MASQUERADED_WAIT_MS)
         self.stage = "await"
         effects: list[Effect | Outcome] = [ProgressLine("ignite", "starting cluster communication")]
         for other in self.others:
@@ -717,6 +757,8 @@ class Founder:
     def _timeout_error(self) -> PcsxError:
         """Return the error to report when the setup times out."""
         if self._ring_wait is not None:
+            if self._translation is not None and (finding := self._translation.suspicion):
+                return Refused([finding])
             return self._ring_wait.timed_out(self.request.timeout_ms)
         if self.stage == "find" and (findings := self._search.obstacles()):
             return Refused(findings)

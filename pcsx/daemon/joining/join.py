@@ -31,6 +31,7 @@ from pcsx.ring.config import RingConfig
 from pcsx.ring.port import Snapshot
 from pcsx.ring.transport.first_trust import Token, UnusableToken
 from pcsx.text.json_input import hex_bytes, natural
+from pcsx.text.listing import listed
 from pcsx.text.typed_json import decode
 from pcsx.values import Now, Tick, split_address
 
@@ -251,6 +252,7 @@ class Joiner(BaseJoiner):
         super().__init__(own, numbers, request.timeout_ms)
         self.request = request
         self._cluster = cluster
+        self._issuer_hosts: list[str] = []
 
     def resume(self, config: RingConfig, now: Now) -> list[Effect | Outcome]:
         """Resume an interrupted join: wait until this node of *config* is in the ring."""
@@ -290,6 +292,7 @@ class Joiner(BaseJoiner):
         if not token.addresses:
             return self._end(self._unreachable_error("the token does not contain an address"))
 
+        self._issuer_hosts = [address.host for address in token.addresses]
         self._dialogue = Dialogue(
             self._numbers,
             token.addresses,
@@ -307,14 +310,16 @@ class Joiner(BaseJoiner):
             "ask": "join",
             "addresses": addresses,
             "port": self.me.port,
+            "source": self._dialogue.source if self._dialogue else "",
             **build_survey(self.me, "", now.wall),
         }
 
     def _unreachable_error(self, reason: str) -> Failed:
-        text = f"the node that issued the token cannot be reached: {reason}"
+        place = f" at {listed(self._issuer_hosts, 'or')}" if self._issuer_hosts else ""
+        text = f"the node that issued the token cannot be reached{place}: {reason}"
         hint = (
             "Check that pcsx is running on that node, and that its TCP port is open. If its "
-            "address has changed, create a new token."
+            "address has changed, create a new token. Nodes cannot join across NAT."
         )
         return Failed(text, hint)
 

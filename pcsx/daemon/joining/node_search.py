@@ -87,6 +87,8 @@ class NodeSearch:
         self._is_resolved = False
         self._interfaces: tuple[str, ...] = ()
         """This machine's addresses with their prefix lengths, such as `192.0.2.1/24`."""
+        self._sources: dict[str, str] = {}
+        """The source address of this machine's route to each known address of a node."""
         self._discovered: list[NodeDiscovered] = []
 
         self._ticket = 0
@@ -152,11 +154,13 @@ class NodeSearch:
 
     def _resolve(self, names: list[str]) -> Resolve:
         self._ticket = next(self._numbers)
-        return Resolve(self._ticket, tuple(dict.fromkeys(names)))
+        given = (addresses[0].host for addresses in self._explicit.values())
+        return Resolve(self._ticket, tuple(dict.fromkeys(names)), tuple(filter(is_numeric, given)))
 
     def _on_resolved(self, event: Resolved, now: Now) -> list[Effect | Outcome]:
         self._resolved_hosts |= dict(event.answers)
         self._interfaces = event.interfaces
+        self._sources |= dict(event.sources)
         self._is_resolved = True
 
         for name, addresses in self._explicit.items():
@@ -279,7 +283,12 @@ class NodeSearch:
         resolved_addresses = choices[me]
         # The resolver may know this machine by an address that a router translates.
         preferred = [address for address in resolved_addresses if address in interface_addresses]
-        choices[me] = list(dict.fromkeys(preferred + interface_addresses)) or resolved_addresses
+        peers = [addresses[0] for name, addresses in choices.items() if name != me and addresses]
+        sources = {self._sources.get(peer.host) for peer in peers}
+        routed = [address for address in interface_addresses if address.host in sources]
+        # The names may all be in one network, but a name says nothing about a given address's.
+        best = routed + preferred if self._explicit else preferred + routed
+        choices[me] = list(dict.fromkeys(best + interface_addresses)) or resolved_addresses
 
         if len(choices) == 1 and not choices[me]:  # a single node needs no network
             return {me: [Address("127.0.0.1", self._me.port)]}

@@ -251,6 +251,9 @@ class Survey:
     is_fips: bool = False
     """Whether its machine is in FIPS mode."""
     hardware: FencingHardware | None = None
+    seen_source: str = ""
+    seen_destination: str = ""
+    """The addresses of the founder's connection as this node saw them; empty before 0.7."""
 
     @classmethod
     def from_json(cls, answer: Mapping[str, object], asked_ms: int) -> Survey:
@@ -270,6 +273,8 @@ class Survey:
             features=features,
             is_fips=answer.get("fips") is True,
             hardware=decode(FencingHardware, answer.get("hardware", {})),
+            seen_source=decode(str, answer.get("seen_source", "")),
+            seen_destination=decode(str, answer.get("seen_destination", "")),
         )
 
 

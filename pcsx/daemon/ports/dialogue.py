@@ -194,6 +194,8 @@ class Dialogue:
     ) -> None:
         self.stream = 0
         """The stream id of the current connection; 0 if not connected."""
+        self.source = ""
+        """This machine's address in the connection, if it is known."""
         self._stream_ids = numbers
         self._addresses = list(addresses)
         self._make_channel = channel
@@ -252,6 +254,7 @@ class Dialogue:
             return DialogueStep()
         match event:
             case StreamOpened():
+                self.source = event.local
                 self._channel = self._make_channel()
                 first = self._channel.start(suite=self._fallback_suite)
                 return DialogueStep([SendStream(self.stream, first)])

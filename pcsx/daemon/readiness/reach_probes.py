@@ -49,6 +49,7 @@ from pcsx.readiness.reachability import (
     is_success,
     probed_ports,
     rate_silence,
+    unreachable_by_node,
 )
 from pcsx.ring.feature_levels import REACH_RECORDS
 from pcsx.status.agent_health import FIELDS_PREFIX, PREFIX
@@ -111,12 +112,17 @@ class ReachProbes(MemberPart):
         self._reports: ReachReports | None = None
         self._probes: dict[str, _Probe] = {}
         self._known_ports: dict[str, set[int]] = {}
-        """The known ports of each address, in case that the log cannot store them."""
+        """The known ports of each address, for as long as the log cannot store them."""
+        self._streams: dict[int, str] = {}
+        """The virtual IP of each connection that is under way."""
+        self._next_due_ms: int | None = None
+        self._unreachable: dict[int, list[str]] = {}
+        """What the scheduler was last asked to avoid."""
 
     @property
     def deadline_ms(self) -> int | None:
         """Return when the next attempt is due."""
-        return min(probe.due_ms for probe in self._probes.values()) if self._probes else None
+        return self._next_due_ms
 
     @property
     def _endpoints(self) -> Mapping[str, Endpoint]:
@@ -144,6 +150,7 @@ class ReachProbes(MemberPart):
         for id, endpoint in self._endpoints.items():
             if endpoint != before.get(id):
                 self._probes[id] = _Probe(now.ms, now.ms)
+                self._next_due_ms = now.ms
 
         attributes: dict[str, str] = {}
         for id in sorted(before.keys() - self._endpoints.keys()):
@@ -165,6 +172,7 @@ class ReachProbes(MemberPart):
                 self._probes[id] = _Probe(now.ms, now.ms)
             elif not self._probes[id].is_attempting:  # the service may have been found running
                 self._probes[id].due_ms = now.ms
+            self._next_due_ms = now.ms
         return []
 
     def _on_attributes(self, _sender: int, change: AttributesChanged, now: Now) -> list[Effect]:
@@ -194,6 +202,8 @@ class ReachProbes(MemberPart):
             attributes |= self._result_attributes(id)
             effects += self._act_on_verdict(id, verdict, now)
             effects += self._begin_attempt(id, verdict, now)
+
+        self._next_due_ms = min((probe.due_ms for probe in self._probes.values()), default=None)
         return effects + self._own_report.send(attributes, now)
 
     def _finish_attempt(self, id: str) -> None:
@@ -224,6 +234,7 @@ class ReachProbes(MemberPart):
         probe.due_ms = now.ms + (INTERVAL_MS if is_hopeless else RETRY_MS)
         probe.is_attempting = True
         probe.streams = {next(self._stream_ids): port for port in probed_ports(endpoint)}
+        self._streams |= dict.fromkeys(probe.streams, id)
         return [
             OpenStream(stream, endpoint.address, port or self._own_port(), RETRY_MS, is_probe=True)
             for stream, port in probe.streams.items()
@@ -239,17 +250,17 @@ class ReachProbes(MemberPart):
         if isinstance(event, StreamOpened):
             effects.append(CloseStream(event.stream))
 
-        for id, probe in self._probes.items():
-            port = probe.streams.pop(event.stream, None)
-            if port is None:
-                continue
+        id = self._streams.pop(event.stream, "")
+        probe = self._probes.get(id)
+        if probe is None or (port := probe.streams.pop(event.stream, None)) is None:
+            return effects  # the attempt is over
 
-            # A refusal also comes from the machine that has the address.
-            is_refused = isinstance(event, StreamClosed) and event.reason == "ECONNREFUSED"
-            has_answered = isinstance(event, StreamOpened) or (port == ANY_PORT and is_refused)
-            # If the address has moved in the meantime, it is unknown which node has answered.
-            if has_answered and find_holder(self._cluster_state, id) == probe.holder:
-                return effects + self._record_answer(id, port, now)
+        # A refusal also comes from the machine that has the address.
+        is_refused = isinstance(event, StreamClosed) and event.reason == "ECONNREFUSED"
+        has_answered = isinstance(event, StreamOpened) or (port == ANY_PORT and is_refused)
+        # If the address has moved in the meantime, it is unknown which node has answered.
+        if has_answered and find_holder(self._cluster_state, id) == probe.holder:
+            effects += self._record_answer(id, port, now)
         return effects
 
     def _record_answer(self, id: str, port: int, now: Now) -> list[Effect]:
@@ -362,5 +373,10 @@ class ReachProbes(MemberPart):
         return effects
 
     def _on_record(self, record: ReachRecord, now: Now) -> list[Effect]:
+        unreachable = unreachable_by_node(self._cluster_state.ledger.reach_records.values())
+        if unreachable == self._unreachable and not record.failed_nodes:
+            return []
+
+        self._unreachable = unreachable
         why = f"the reachability of {record.address} changed"
         return self._member_port.control(dc.ReplanNeeded(why, paced=True), now)

@@ -94,8 +94,10 @@ def find_holder(state: ClusterState, id: str) -> int:
 def _are_running(history: NodeHistory, ids: Iterable[str]) -> bool:
     """Return whether each of the primitives *ids*, or one of its instances, is running."""
     for id in ids:
+        if history.is_running(id):
+            continue
         instances = (name for name in history.resources if name.startswith(f"{id}:"))
-        if not history.is_running(id) and not any(map(history.is_running, instances)):
+        if not any(map(history.is_running, instances)):
             return False
     return True
 

@@ -21,6 +21,7 @@ from pcsx.errors import Failed
 from pcsx.ring.config import RingConfig, WitnessConfig
 from pcsx.ring.transport.first_trust import Token
 from pcsx.text.json_input import hex_bytes, natural
+from pcsx.text.listing import listed
 from pcsx.values import Now
 
 PING_MS: Final = 1_000
@@ -249,6 +250,8 @@ class Enrolment:
         The last result is `Enrolled` or `EnrolmentRefused`.
         """
         result = self._dialogue.step(event)
+        if result.end is DialogueEnd.UNREACHED:
+            return [*result.effects, EnrolmentRefused(self._unreachable_error(result.reason))]
         if result.end is not None:
             return [*result.effects, *self._fail(result.reason)]
         if result.message is not None:
@@ -268,6 +271,18 @@ class Enrolment:
                 "the key in its response does not match the key that it authenticated with"
             )
         return [*self._dialogue.close(), Enrolled(WitnessConfig(self._token.addresses, key, nonce))]
+
+    def _unreachable_error(self, reason: str) -> Failed:
+        places = [f"{address.host} port {address.port}" for address in self._token.addresses]
+        causes = {"ECONNREFUSED": "nothing is listening", "ETIMEDOUT": "there is no response"}
+        cause = causes.get(reason, f"the connection has failed ({reason})")
+        text = f"cannot enroll with the witness: {cause} at {listed(places, 'or')}"
+        hint = (
+            "Check that pcsx witness is running on that host, and that the port is open. If the "
+            "host is behind NAT, create a token with its public address: pcsx witness token "
+            "--address ADDRESS"
+        )
+        return Failed(text, hint)
 
     def _fail(self, reason: str) -> list[Effect | Enrolled | EnrolmentRefused]:
         hint = (

@@ -134,7 +134,7 @@ def test_name_with_two_addresses_is_refused_only_if_neither_listens(monkeypatch,
             monkeypatch.setattr(socket, "getaddrinfo", lambda *_, **__: records)
             server.streams.perform(OpenStream(2, "remote1.invalid", port, timeout_ms=20_000))
             await server.until(lambda: bool(server.events))
-        opened = StreamOpened(2, "127.0.0.3", False)
+        opened = StreamOpened(2, "127.0.0.3", False, "127.0.0.1")
         refused = StreamClosed(2, "ECONNREFUSED")
         assert server.events[0] == (opened if is_listening else refused)
 

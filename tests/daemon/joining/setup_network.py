@@ -65,6 +65,8 @@ class SetupHost:
     in_ring: bool = False
     interfaces: tuple[str, ...] = ()
     """Its addresses with their networks; by default `address` alone."""
+    public: str = ""
+    """The address that a router translates to `address`, and back."""
     setup: SharedSetup | None = None
     numbers: Iterator[int] = field(default_factory=lambda: count(2, 2))
     lines: list[str] = field(default_factory=list)
@@ -232,9 +234,9 @@ class SetupNetwork:
                         (name, tuple(self.names.get(name, "").split())) for name in names
                     )
                     interfaces = machine.interfaces or (f"{machine.address}/24",)
-                    self._later(
-                        machine, Resolved(ticket, answers, interfaces * bool(machine.address))
-                    )
+                    interfaces *= bool(machine.address)
+                    sources = tuple((host, machine.address) for host in effect.routes)
+                    self._later(machine, Resolved(ticket, answers, interfaces, sources))
                 case Discover():
                     for announcement in self.announced:
                         other = self.machines.get(announcement.name)
@@ -268,15 +270,20 @@ class SetupNetwork:
                     machine.setup = None
 
     def _open(self, machine: SetupHost, stream: int, host: str) -> None:
-        other = next((each for each in self.machines.values() if host in each.hosts), None)
+        other = next(
+            (each for each in self.machines.values() if host in (*each.hosts, each.public)), None
+        )
         if other is None or host in self.closed:
             self._later(machine, StreamClosed(stream, self.closed.get(host, "EHOSTUNREACH")))
             return
         number = next(self._incoming)
         self._ends[machine.name, stream] = other, number
         self._ends[other.name, number] = machine, stream
-        self._to_acceptor(other, StreamOpened(number, machine.address, True))
-        self._later(machine, StreamOpened(stream, host, False))
+        is_private = bool(other.public) and host != other.public
+        seen_source = machine.address if is_private else machine.public or machine.address
+        seen_destination = other.address if host == other.public else host
+        self._to_acceptor(other, StreamOpened(number, seen_source, True, seen_destination))
+        self._later(machine, StreamOpened(stream, host, False, machine.address))
 
     def _to_acceptor(self, machine: SetupHost, event: Any) -> None:
         self._queues[machine.name, getattr(event, "stream", type(event))].append(

@@ -11,7 +11,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from pcsx.daemon.effects import CloseStream
-from pcsx.daemon.events import StreamData, StreamOpened
+from pcsx.daemon.events import StreamClosed, StreamData, StreamOpened
 from pcsx.daemon.witness.line import (
     Enrolled,
     Enrolment,
@@ -244,3 +244,12 @@ def test_line_to_a_silent_witness_gives_up_at_its_deadline(profile: str, opened_
     stand.ms = line.deadline_ms
     assert line.poll(known, (1, known), 1, stand.now()) == [CloseStream(opening.stream)]
     assert line.deadline_ms > stand.ms
+
+
+def test_witness_that_does_not_respond_is_reported_with_its_address():
+    stand = Stand()
+    enroller = Enrolment(TOKEN, stand.own("n1"), count(2, 2), replace(PAIR, witness=None), 4)
+    (opening,) = enroller.begin(stand.now())
+    (refused,) = enroller.step(StreamClosed(opening.stream, "ETIMEDOUT"))
+    assert f"no response at {opening.host} port {opening.port}" in str(refused.error)
+    assert "--address" in refused.error.hint

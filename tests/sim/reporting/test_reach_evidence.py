@@ -98,6 +98,16 @@ def test_standby_that_will_fail_is_tried_last_but_not_left_out(typed):
 
 
 @slow
+@pytest.mark.parametrize("line", ["resource move site {standby}", "node drain {home}"])
+def test_move_retests_a_standby_that_will_fail(typed, line):
+    cluster, home, standby = with_unrouted_standby(typed)
+    cluster.unrouted = frozenset()
+    ran = typed(cluster, 1, line.format(home=home, standby=standby))
+    assert ran.status == 0 and cluster.active("web") == [standby], ran.err
+    assert cluster.facts(1)["reachability"]["vip"]["failed_on"] == []
+
+
+@slow
 def test_changed_address_starts_without_evidence(typed):
     cluster, home, standby = with_unrouted_standby(typed)
     cluster.unrouted = frozenset({home, standby})

@@ -10,7 +10,6 @@ import os
 import re
 import shutil
 import signal
-from typing import Final
 
 from pcsx.services.ocf.call import NOT_INSTALLED, ActionFailed, as_caller, get_parameter
 from pcsx.services.ocf.files import read
@@ -19,13 +18,12 @@ from .adoption import RECOVERY_LEFTOVERS, adoption_error
 from .cluster import Cluster
 from .configuration import FILES
 from .hba import ACCESS, decode_rules, has_replication_rules, rules_in
+from .networks import find_routed_networks
 from .parameters import VERSION_MIN
 from .role import create_role
 from .rules import NO_NODES, DatabaseRecord
 from .server import CREATED, LocalServer, sync, wait
 from .settings import parse_file, unmet_requirement
-
-_CLIENT_RULE: Final = "host all all samenet scram-sha-256"
 
 
 def check_node(server: LocalServer, cluster: Cluster, record: DatabaseRecord | None) -> None:
@@ -181,12 +179,11 @@ def _run_initdb(server: LocalServer) -> None:
         "--no-sync",
     )
 
+    # `samenet` matches no other machine where each has a /32.
+    networks = ["samenet", *find_routed_networks()]
+    rules = [*ACCESS, *(f"host all all {network} scram-sha-256" for network in networks)]
     with open(f"{new}/pg_hba.conf", "a") as file:
-        file.write(
-            "\n".join(
-                ["", "# Added by pcsx when it created the database.", *ACCESS, _CLIENT_RULE, ""]
-            )
-        )
+        file.write("\n".join(["", "# Added by pcsx when it created the database.", *rules, ""]))
 
     # Only a complete database gets the data directory's name.
     server.flush_new_data(new)

@@ -54,7 +54,7 @@ from pcsx.status.model import DaemonNode
 from pcsx.values import parse_duration_ms
 
 JOIN_S: Final = 60.0
-PACKET_MIN: Final = 1300
+ETHERNET_PAYLOAD: Final = 1472
 BOOTSTRAP_KEY: Final = "/etc/pcsx/bootstrap.key"
 HOSTS: Final = "/etc/hosts"
 SERVICE: Final = "pcsx.service"
@@ -703,6 +703,8 @@ def _check_ports(nodes: list[DaemonNode]) -> Iterator[Finding]:
 
 def _check_ring(client: Client, nodes: list[DaemonNode]) -> Iterator[Finding]:
     """Yield warnings about clock skew, a small MTU, and missing real-time priority."""
+    from pcsx.readiness.link_quality import is_below_limit
+
     try:
         stats = client.call(RingStats())["stats"]
         ring = client.call(RingStatus())
@@ -716,7 +718,10 @@ def _check_ring(client: Client, nodes: list[DaemonNode]) -> Iterator[Finding]:
     for id, peer in stats.get("peers", {}).items():
         for number, link in enumerate(peer["links"]):
             name = names.get(id, id)
-            if link["silent_ms"] is not None and link["reaches"] and link["size"] < PACKET_MIN:
+            # A small MTU that the kernel knows, as on a tunnel, is no fault.
+            limit = min(link.get("route_size") or ETHERNET_PAYLOAD, ETHERNET_PAYLOAD)
+            is_up = link["silent_ms"] is not None and link["reaches"]
+            if is_up and is_below_limit(link["size"], limit):
                 text = f"packets to {name} on link {number} are limited to {link['size']} bytes"
                 yield Finding.warning(
                     "mtu",
