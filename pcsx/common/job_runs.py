@@ -29,6 +29,7 @@ class JobRun(TypedDict):
     count: int
     started_s: int
     ended_s: int
+    is_requested: bool
     needs_attention: bool
     """Whether the status reports it as a problem."""
 

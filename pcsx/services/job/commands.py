@@ -9,12 +9,11 @@ from typing import Final
 from pcsx.change.intent import Intent
 from pcsx.cib.edit import tree
 from pcsx.cib.edit.read import agent_of, agents_everywhere, require_resource
-from pcsx.client import socket_path
 from pcsx.common.job_runs import JobRecord, JobRun
 from pcsx.errors import Failed, TimedOut
 from pcsx.protocol import GetJobRecord, GetStatus, RunAgent
 from pcsx.services.job.rules import clear_troubles, rewind_to
-from pcsx.services.job.runner.record import update_record
+from pcsx.services.job.runner.record import swap_record
 from pcsx.services.job.service import JOB_AGENT
 from pcsx.shell.context import WAIT_S
 from pcsx.shell.core.run import Run
@@ -133,6 +132,6 @@ def clear(run: Run, words: list[str]) -> None:
     def change(record: JobRecord | None) -> JobRecord | None:
         return record and rewind_to(clear_troubles(record, math.inf), int(time.time()))
 
-    update_record(socket_path(), job, change, 0)
+    swap_record(run.source, job, change)
     run.mark_changed()
     run.done(f"Cleared the problems of {words[0]}.")

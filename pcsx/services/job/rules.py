@@ -7,6 +7,7 @@ is recorded as missed.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple
 
@@ -83,7 +84,9 @@ class JobRules(NamedTuple):
 
         record = self._with_missed(record, due[:-1], "it could not be started in time")
         run = self._new_run(id, "running", due[-1:])
-        return self._settle(_with_run(record, {**run, "started_s": self.now_s}), self.now_s)
+        run["started_s"] = self.now_s
+        run["is_requested"] = is_requested
+        return self._settle(_with_run(record, run), self.now_s)
 
     def finish(self, record: JobRecord, id: str, result: RunResult, reason: str) -> JobRecord:
         """Return *record* with the *result* of the run *id*, which ended at `now_s`."""
@@ -92,7 +95,9 @@ class JobRules(NamedTuple):
             return record
 
         if result == "succeeded":
-            record = clear_troubles(record, self.now_s - ATTENTION_S)
+            # Whoever has requested a run needs no more alerts about the earlier ones.
+            until_s = math.inf if run["is_requested"] else self.now_s - ATTENTION_S
+            record = clear_troubles(record, until_s)
         record = self._end_run(record, run, result, reason)
         return self._miss_until(record, self.now_s, "the previous run was still in progress")
 
@@ -170,6 +175,7 @@ class JobRules(NamedTuple):
             count=max(len(due), 1),
             started_s=0,
             ended_s=0,
+            is_requested=False,
             needs_attention=False,
         )
 

@@ -102,11 +102,12 @@ def test_interval_continues_on_another_node():
 
 
 def test_failure_is_reported_until_a_success_but_long_enough_to_alert():
-    def needs_attention_after_success_at(now_s: int) -> bool:
-        record = at(now_s).claim(after_run("failed"), "b", is_requested=True)
+    def needs_attention_after_success_at(now_s: int, *, is_requested=False) -> bool:
+        record = at(now_s).claim(after_run("failed"), "b", is_requested=is_requested)
         return at(now_s).finish(record, "b", "succeeded", "")["runs"][0]["needs_attention"]
 
     assert needs_attention_after_success_at(1020)
+    assert not needs_attention_after_success_at(1015, is_requested=True)
     assert not needs_attention_after_success_at(1020 + ATTENTION_S)
     assert not clear_troubles(after_run("failed"), math.inf)["runs"][0]["needs_attention"]
 

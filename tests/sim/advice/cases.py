@@ -6,12 +6,15 @@ such as to repair or power off a node.
 
 from __future__ import annotations
 
+import json
 from collections.abc import Callable
 
 from pcsx.cib.edit.procedures import FAILED, RUNNING, TURN
 from pcsx.common import problem_kinds as kinds
+from pcsx.common.releases import SCHEDULED_JOBS
 from pcsx.daemon import events
-from pcsx.protocol import ClusterForceNew, SearchCopies, TicketSet
+from pcsx.protocol import ClusterForceNew, SearchCopies, SwapJobRecord, TicketSet
+from pcsx.services.job.rules import JobRules, JobSchedule
 from tests.sim import agents, reachability
 from tests.sim.advice.site import SERVICE, Site
 from tests.sim.commands.beside_pacemaker_support import run_pacemaker
@@ -454,6 +457,26 @@ def dispensable_local_data(site):
 
     site.start(world=Planning)
     site.report(search)
+
+
+# --- jobs
+
+
+@provokes(kinds.JOB_MISSED, kinds.JOB_CUT_SHORT, kinds.JOB_CLOCK)
+def job_after_a_failover(site):
+    job = '<primitive id="backup" class="ocf" provider="pcsx" type="job"/>'
+    cluster = site.start(resources=SERVICE + POWER + job)
+    state = site.home.member.cluster_state
+    cluster.until(lambda: state.config.level >= SCHEDULED_JOBS, 60_000)
+
+    def rules_at(now_s: int) -> JobRules:
+        return JobRules("n1", now_s, JobSchedule(["x"]), lambda _, after_s, _count: [after_s + 5])
+
+    record = rules_at(10).claim(rules_at(1).take_over(None), "a", is_requested=False)
+    record = rules_at(1 << 33).take_over(record)
+    cluster.ask(1, SwapJobRecord("backup", 0, json.dumps(record)))
+    site.read_status()
+    site.choose("job clear")
 
 
 # --- alerts

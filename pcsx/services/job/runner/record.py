@@ -5,12 +5,15 @@ from __future__ import annotations
 import json
 import time
 from collections.abc import Callable
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from pcsx.client import Client
 from pcsx.common.job_runs import JobRecord
 from pcsx.errors import PcsxError
 from pcsx.protocol import GetJobRecord, SwapJobRecord
+
+if TYPE_CHECKING:
+    from pcsx.shell.context import Source
 
 _CALL_TIMEOUT_S: Final = 5.0
 _RETRY_S: Final = 0.5
@@ -24,22 +27,23 @@ def update_record(socket: str, resource: str, change: Change, retry_s: float) ->
     deadline_s = time.monotonic() + retry_s
     while True:
         try:
-            return _swap_record(socket, resource, change)
+            with Client(socket, _CALL_TIMEOUT_S) as client:
+                return swap_record(client, resource, change)
         except PcsxError:  # there is no quorum, or the daemon is restarting
             if time.monotonic() >= deadline_s:
                 raise
             time.sleep(_RETRY_S)
 
 
-def _swap_record(socket: str, resource: str, change: Change) -> JobRecord | None:
-    with Client(socket, _CALL_TIMEOUT_S) as client:
-        stored = client.call(GetJobRecord(resource))
-        while True:
-            wanted = change(stored["record"])
-            if wanted == stored["record"]:
-                return wanted
+def swap_record(daemon: Client | Source, resource: str, change: Change) -> JobRecord | None:
+    """Commit *change* through *daemon*, again for each other writer that was faster."""
+    stored = daemon.call(GetJobRecord(resource))
+    while True:
+        wanted = change(stored["record"])
+        if wanted == stored["record"]:
+            return wanted
 
-            text = json.dumps(wanted, separators=(",", ":"))
-            stored = client.call(SwapJobRecord(resource, stored["revision"], text))
-            if stored["record"] == wanted:
-                return wanted
+        text = json.dumps(wanted, separators=(",", ":"))
+        stored = daemon.call(SwapJobRecord(resource, stored["revision"], text))
+        if stored["record"] == wanted:
+            return wanted
