@@ -44,5 +44,7 @@ def test_power_cut_loses_the_writes_since_the_last_flush():
         assert machines.run("n1", read).out == "flushedcached"
 
         machines.cut_power("n1")
+        assert machines.run("n1", "true", check=False).status != 0
+
         machines.boot("n1")
         assert machines.run("n1", read).out == "flushed"

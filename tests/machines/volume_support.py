@@ -16,13 +16,14 @@ import contextlib
 import copy
 import json
 import os
+import signal
 import sys
 import tarfile
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Final
 
-from tests.machines.cluster import Cluster
+from tests.machines.cluster import PATIENT, Cluster
 from tests.machines.disk_images import SITE_PACKAGES, compile_code, disk_image
 from tests.machines.rig import Machines, until
 from tests.machines.scenario import PATIENCE_S
@@ -33,6 +34,18 @@ PACKAGES: Final = (
     "tcpdump"
 )
 WITNESS: Final = "n3"
+SPEED_UP: Final = "rm -f /usr/lib/systemd/system-generators/*"
+"""Nothing here needs them, and they slow each boot and each reload of systemd."""
+IPV6_NET: Final = "fd77:"
+IPV6_UNIT: Final = f"""[Unit]
+Before=pcsx.service
+[Service]
+Type=oneshot
+ExecStart=modprobe ipv6
+ExecStart=bash -c 'ip address add {IPV6_NET}:$${{HOSTNAME#n}}/64 dev eth0 nodad'
+[Install]
+WantedBy=multi-user.target
+"""
 
 
 class DiskMachines(Machines):
@@ -64,6 +77,24 @@ class DiskMachines(Machines):
     def is_up(self, node: str) -> bool:
         """Return whether the machine takes commands."""
         return self.is_on(node) and self.run(node, "true", check=False, timeout_s=10).status == 0
+
+    def cut_all_power(self) -> None:
+        """Cut the power of all machines at the same moment."""
+        running = [node for node in self.nodes if self.is_on(node)]
+        for node in running:
+            os.killpg(int((self.folder(node) / "pid").read_text()), signal.SIGKILL)
+        until(lambda: not any(map(self.is_on, running)), 20, "all machines are off", 0.05)
+
+    @contextlib.contextmanager
+    def without_power_and_bmc(self, node: str) -> Iterator[None]:
+        """Cut the machine's power. Its BMC ignores all orders, so it cannot be fenced."""
+        stuck = self.place / "bmcs" / node / "stuck"
+        stuck.touch()
+        try:
+            self.cut_power(node)
+            yield
+        finally:
+            stuck.unlink()
 
     def put(self, path: str, text: str, nodes: Iterable[str] = ()) -> None:
         """Write an executable file on all machines, or on those named, and flush it."""
@@ -115,10 +146,11 @@ class VolumeCluster(Cluster):
         self.all_machines = machines
         self.has_witness = has_witness
 
-    def create(self, profile: str = "vm") -> None:
+    def create(self, profile: str = "vm", *, uses_ipv6: bool = False) -> None:
         """Create the cluster from this checkout's code, with the BMCs as fence devices."""
         machines = self.machines
         self.all_machines.update_code()
+        self.all_machines.everywhere(SPEED_UP)
         for node in machines.nodes:
             (machines.folder(node) / "key").write_bytes(_bootstrap_key(machines))
         machines.everywhere(
@@ -126,7 +158,12 @@ class VolumeCluster(Cluster):
         )
 
         addresses = " ".join(f"{node}={machines.address(node)}" for node in machines.nodes)
+        if uses_ipv6:
+            machines.put("/etc/systemd/system/ipv6-address.service", IPV6_UNIT)
+            machines.everywhere("systemctl enable --now ipv6-address")
+            addresses = " ".join(f"{node}={IPV6_NET}:{node[1:]}" for node in machines.nodes)
         self.run(f"pcsx cluster setup prod {addresses} --profile {profile}")
+        self.run(PATIENT)
         if self.has_witness:
             self._add_witness()
 
@@ -152,14 +189,19 @@ def _bootstrap_key(machines: Machines) -> bytes:
 
 @contextlib.contextmanager
 def volume_cluster(
-    name: str, *, has_witness: bool = False, profile: str = "vm", has_write_cache: bool = True
+    name: str,
+    *,
+    has_witness: bool = False,
+    uses_ipv6: bool = False,
+    profile: str = "vm",
+    has_write_cache: bool = True,
 ) -> Iterator[VolumeCluster]:
     """Yield a cluster that has fencing and no service."""
     machines = DiskMachines(3, name, has_write_cache=has_write_cache)
     with machines:
         cluster = VolumeCluster(machines, has_witness=has_witness)
         if not machines.kept:
-            cluster.create(profile)
+            cluster.create(profile, uses_ipv6=uses_ipv6)
         yield cluster
 
 

@@ -22,6 +22,8 @@ import machines
 from machines import DIR, HERE, NETNS, WITH_MEMORY, sh
 
 UNDO_HEADER = struct.Struct("=QQ")
+WITH_LIFETIME = '(timeout --foreground $0 tail --pid=$$ -f /dev/null; kill -KILL 0) & exec "$@"'
+"""The kernel must lead the process group. Otherwise it starts its own, and survives a power cut."""
 
 
 def drop_write_cache(disk):
@@ -89,7 +91,7 @@ def start(node):
 
     # Real machines keep their MAC address, so that their neighbours reach them after a reboot.
     words = (
-        f"timeout -s KILL {settings['lifetime_s']} "
+        f"sh -c {shlex.quote(WITH_LIFETIME)} {settings['lifetime_s']} "
         f"ip netns exec {NETNS} taskset -c {processor} sh -c {shlex.quote(WITH_MEMORY)} - "
         f"{kernel_command(settings['has_write_cache'])} umid={node} uml_dir={DIR}/umid "
         f"mem={rig['mem']} {prepare_disks(home, rig['image'])} root=/dev/ubda rw init=/rig-init "
