@@ -33,6 +33,7 @@ from pcsx.ring.config import Address, RingConfig
 from pcsx.ring.log.entries import Entries
 from pcsx.ring.port import Recovered
 from pcsx.ring.transport.frames import Boot
+from pcsx.system import agent_key
 from pcsx.text.saved_text import text_of
 
 REPAIR_HINT: Final = "Repair the disk or free up space, then start pcsx."
@@ -62,6 +63,7 @@ class StateDirectory:
         permanent.
         """
         self.path = Path(path)
+        self._run_dir = run_dir
         self._run = Path(run_dir, _CLEARED_AT_REBOOT) if run_dir else None
         try:
             self.path.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -204,6 +206,11 @@ class StateDirectory:
         member = json.loads(file.read_bytes())
         member["secrets"] = {f"psk{number}": key.hex() for number, key in enumerate(keys)}
         write_secret(file, json.dumps(member).encode())
+        self._write_agent_key(keys[0])
+
+    def _write_agent_key(self, cluster_key: bytes) -> None:
+        if self._run_dir:
+            agent_key.write(self._run_dir, cluster_key)
 
     def distrust_log(self, cluster: str, boot: int) -> None:
         """Mark the log of *cluster* as lost, and raise the next boot's counter above *boot*."""
@@ -246,6 +253,8 @@ class StateDirectory:
         directory = self.path / cluster
         self.set_stopped(cluster, on=False)
         (directory / _MEMBER).unlink(missing_ok=True)
+        if self._run_dir:
+            agent_key.remove(self._run_dir)
         disk.release_ballast(directory)
         forgotten = self.path / "forgotten"
         shutil.rmtree(forgotten, ignore_errors=True)
@@ -256,6 +265,7 @@ class StateDirectory:
         """Begin a boot in *cluster*: recover the log, and store a higher boot counter."""
         directory = self.path / cluster
         me, psks = self._read_member(directory)
+        self._write_agent_key(psks[0])
         if (directory / _FOUNDING).exists():
             (directory / _FOUNDING).unlink()
             sync_directories((directory,))

@@ -9,15 +9,16 @@ import os
 import socket
 import struct
 
-_NETLINK_ROUTE = 0
+from pcsx.services.ocf.netlink import (
+    NLM_F_ACK,
+    NLM_F_CREATE,
+    NLM_F_DUMP,
+    decode_attributes,
+    encode_attribute,
+    request,
+)
+
 _NETLINK_SOCK_DIAG = 4
-_NLMSG_ERROR = 2
-_NLMSG_DONE = 3
-_NLM_F_REQUEST = 1
-_NLM_F_ACK = 4
-_NLM_F_DUMP_INTR = 0x10
-_NLM_F_DUMP = 0x300
-_NLM_F_CREATE = 0x400
 _RTM_GETLINK = 18
 _RTM_SETLINK = 19
 _RTM_NEWADDR = 20
@@ -42,10 +43,8 @@ _FOREVER = 0xFFFFFFFF
 _CONNECTED_STATES = sum(1 << state for state in (1, 4, 8, 9))
 """ESTABLISHED, FIN_WAIT1, CLOSE_WAIT and LAST_ACK, in which the peer may still wait for data."""
 
-_NLMSGHDR = struct.Struct("=IHHII")
 _IFINFOMSG = struct.Struct("=BxHiII")
 _IFADDRMSG = struct.Struct("=BBBBI")
-_RTATTR = struct.Struct("=HH")
 _INET_DIAG_REQ = struct.Struct("=BBxxI48s")
 
 LOOPBACK_INDEX = 1
@@ -55,9 +54,9 @@ class Interface:
     """The network interface with this *index*."""
 
     def __init__(self, index: int) -> None:
-        (message,) = _request(_RTM_GETLINK, _IFINFOMSG.pack(0, 0, index, 0, 0))
+        (message,) = request(_RTM_GETLINK, _IFINFOMSG.pack(0, 0, index, 0, 0))
         _, hardware, _, flags, _ = _IFINFOMSG.unpack_from(message)
-        attributes = _decode_attributes(message[_IFINFOMSG.size :])
+        attributes = decode_attributes(message[_IFINFOMSG.size :])
         self.index = index
         self.name = os.fsdecode(attributes[_IFLA_IFNAME].rstrip(b"\0"))
         self.mac = attributes.get(_IFLA_ADDRESS, b"")
@@ -67,7 +66,7 @@ class Interface:
 
     def bring_up(self) -> None:
         """Enable the interface."""
-        _request(_RTM_SETLINK, _IFINFOMSG.pack(0, 0, self.index, _IFF_UP, _IFF_UP))
+        request(_RTM_SETLINK, _IFINFOMSG.pack(0, 0, self.index, _IFF_UP, _IFF_UP))
 
 
 class AssignedAddress:
@@ -75,7 +74,7 @@ class AssignedAddress:
 
     def __init__(self, message: bytes) -> None:
         _, prefix, flags, _, index = _IFADDRMSG.unpack_from(message)
-        attributes = _decode_attributes(message[_IFADDRMSG.size :])
+        attributes = decode_attributes(message[_IFADDRMSG.size :])
         self._message = message
         self.ip = attributes.get(_IFA_LOCAL) or attributes.get(_IFA_ADDRESS, b"")
         self.prefix = int(prefix)
@@ -91,7 +90,7 @@ class AssignedAddress:
 
     def delete(self) -> None:
         """Remove the address from its interface."""
-        _request(_RTM_DELADDR, self._message)
+        request(_RTM_DELADDR, self._message)
 
 
 def family_of(ip: bytes) -> int:
@@ -101,7 +100,7 @@ def family_of(ip: bytes) -> int:
 
 def list_addresses(family: int) -> list[AssignedAddress]:
     """Return the addresses of all interfaces in one *family*."""
-    messages = _request(_RTM_GETADDR, _IFADDRMSG.pack(family, 0, 0, 0, 0), _NLM_F_DUMP)
+    messages = request(_RTM_GETADDR, _IFADDRMSG.pack(family, 0, 0, 0, 0), NLM_F_DUMP)
     # A kernel without IPv6 answers with the addresses of all other families.
     return [AssignedAddress(message) for message in messages if message[0] == family]
 
@@ -109,14 +108,14 @@ def list_addresses(family: int) -> list[AssignedAddress]:
 def add_address(ip: bytes, prefix: int, index: int) -> None:
     """Add *ip* to the interface *index*."""
     flags = 0
-    attributes = _encode_attribute(_IFA_LOCAL, ip)
+    attributes = encode_attribute(_IFA_LOCAL, ip)
     if family_of(ip) == socket.AF_INET6:
         # Duplicate address detection would keep servers from binding to it for over a second.
         flags = _IFA_F_NODAD
         # Unless its preferred lifetime is 0, it becomes the source of the node's own connections.
-        attributes += _encode_attribute(_IFA_CACHEINFO, struct.pack("=4I", 0, _FOREVER, 0, 0))
+        attributes += encode_attribute(_IFA_CACHEINFO, struct.pack("=4I", 0, _FOREVER, 0, 0))
     header = _IFADDRMSG.pack(family_of(ip), prefix, flags, 0, index)
-    _request(_RTM_NEWADDR, header + attributes, _NLM_F_ACK | _NLM_F_CREATE)
+    request(_RTM_NEWADDR, header + attributes, NLM_F_ACK | NLM_F_CREATE)
 
 
 def reset_connections(ip: bytes) -> int:
@@ -128,61 +127,13 @@ def reset_connections(ip: bytes) -> int:
     for family, local in spellings.items():
         query = (family, socket.IPPROTO_TCP, _CONNECTED_STATES)
         body = _INET_DIAG_REQ.pack(*query, b"")
-        for message in _request(_SOCK_DIAG_BY_FAMILY, body, _NLM_F_DUMP, _NETLINK_SOCK_DIAG):
+        for message in request(_SOCK_DIAG_BY_FAMILY, body, NLM_F_DUMP, _NETLINK_SOCK_DIAG):
             socket_id = message[4:52]  # both ports, the local address, and more
             if socket_id[4:].startswith(local):
                 body = _INET_DIAG_REQ.pack(*query, socket_id)
                 try:
-                    _request(_SOCK_DESTROY, body, protocol=_NETLINK_SOCK_DIAG)
+                    request(_SOCK_DESTROY, body, protocol=_NETLINK_SOCK_DIAG)
                 except FileNotFoundError:  # it has been closed in the meantime
                     continue
                 count += 1
     return count
-
-
-def _request(
-    kind: int, body: bytes, flags: int = _NLM_F_ACK, protocol: int = _NETLINK_ROUTE
-) -> list[bytes]:
-    """Send one request, and return the bodies of its replies. Raise `OSError`."""
-    header = _NLMSGHDR.pack(_NLMSGHDR.size + len(body), kind, _NLM_F_REQUEST | flags, 1, 0)
-    while True:
-        with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, protocol) as kernel:
-            kernel.send(header + body)
-            if (replies := _receive(kernel)) is not None:
-                return replies
-
-
-def _receive(kernel: socket.socket) -> list[bytes] | None:
-    """Return the replies to a request, or None if it must be repeated."""
-    replies = list[bytes]()
-    data = b""
-    while True:
-        data = data or kernel.recv(1 << 16)
-        size, kind, flags, _, _ = _NLMSGHDR.unpack_from(data)
-        body = data[_NLMSGHDR.size : size]
-        data = data[_align(size) :]
-        # The list has changed while it was read. A stop could miss its address, and succeed.
-        if flags & _NLM_F_DUMP_INTR:
-            return None
-        if kind in (_NLMSG_ERROR, _NLMSG_DONE):
-            if (error := -struct.unpack_from("=i", body)[0]) > 0:
-                raise OSError(error, os.strerror(error))
-            return replies
-        replies.append(body)
-
-
-def _encode_attribute(kind: int, value: bytes) -> bytes:
-    return _RTATTR.pack(_RTATTR.size + len(value), kind) + value
-
-
-def _decode_attributes(data: bytes) -> dict[int, bytes]:
-    attributes = {}
-    while data:
-        size, kind = _RTATTR.unpack_from(data)
-        attributes[kind] = data[_RTATTR.size : size]
-        data = data[_align(size) :]
-    return attributes
-
-
-def _align(size: int) -> int:
-    return (size + 3) & ~3

@@ -140,7 +140,7 @@ def _describe_mirror(view: NodeView, facts: PrimaryFacts) -> AgentHealth:
     is_lasting = 0 < record.lost_since < facts.now_s - _LINK_GRACE_S
     if standby is not None and standby.is_ready and is_lasting:
         port = view.settings.port
-        traffic = f"TCP port {port} and ESP" if view.settings.is_encrypted else f"TCP port {port}"
+        traffic = f"UDP and TCP port {port}" if view.settings.is_encrypted else f"TCP port {port}"
         return warning(f"primary with the only current copy; it cannot reach {peer} ({traffic})")
     return warning(f"primary with the only current copy, waiting for {peer}")
 

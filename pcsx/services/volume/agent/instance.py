@@ -15,6 +15,7 @@ from pcsx.services.volume.decisions import DiskState, NodeView
 from pcsx.services.volume.record import VolumeRecord
 from pcsx.services.volume.settings import VolumeSettings, mount_root, run_directory
 
+from . import encryption
 from .backing import Backing, detach_files
 from .cluster import VolumeCluster
 from .mirror import Mirror, MirrorConnection
@@ -67,6 +68,8 @@ class VolumeInstance:
         self.state = RunState(settings.name)
         self.root = mount_root(settings.name)
         self.device = f"/dev/drbd{settings.minor}"
+        self.link_faults: list[str] = []
+        """What has kept the last call of `keep_connected` from encrypting the connection."""
 
     def look(self) -> NodeView:
         """Return what this node knows now."""
@@ -141,6 +144,8 @@ class VolumeInstance:
     def keep_connected(self, view: NodeView) -> None:
         """Have DRBD connect to the peer in the record, and to no other."""
         connection = self.connection(view)
+        if not self._protect(connection):
+            connection = None
         if disks := self.backing.disks():
             self.mirror.configure(self.settings, disks, connection)
 
@@ -153,6 +158,27 @@ class VolumeInstance:
 
         if connection is not None and is_standalone:
             self.mirror.connect(connection)
+
+    def _protect(self, connection: MirrorConnection | None) -> bool:
+        """Keep the link encrypted if that is wanted, and return whether DRBD may use it."""
+        settings = self.settings
+        if not settings.is_encrypted:
+            encryption.unprotect(settings.name)
+            return True
+
+        address = self.cluster.addresses[self.node]
+        link = encryption.MirrorLink(settings.name, settings.port, self.node, address)
+        if connection is not None:
+            link = link._replace(peer=connection.peer, peer_address=connection.peer_address)
+
+        # A primary that cannot encrypt still serves, with the only copy.
+        try:
+            fault = encryption.protect(link).fault
+        except ActionFailed as failure:
+            self.link_faults = [str(failure)]
+            return False
+        self.link_faults = [fault] if fault else []
+        return True
 
     def await_peer(self, limit_s: float) -> NodeView:
         """Give a peer that is running the time to connect, so that it need not become stale."""
@@ -174,4 +200,5 @@ def take_down(name: str) -> None:
     mirror = Mirror(name)
     mirror.disconnect()
     mirror.take_down()
+    encryption.unprotect(name)
     detach_files(name)

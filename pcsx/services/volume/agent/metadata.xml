@@ -46,7 +46,7 @@ them on the promoted node. To configure it, run `pcsx recipe app` with data=.</l
 <content type="integer"/>
 </parameter>
 <parameter name="port" required="1" unique-group="port">
-<longdesc lang="en">The TCP port of the mirror.</longdesc>
+<longdesc lang="en">The TCP port of the mirror. With encryption, it also uses the UDP port of that number.</longdesc>
 <shortdesc lang="en">Port</shortdesc>
 <content type="integer"/>
 </parameter>

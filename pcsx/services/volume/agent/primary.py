@@ -31,6 +31,7 @@ def tend(instance: VolumeInstance) -> list[str]:
         return attempt(lambda: _resume_writes(instance))
 
     faults = attempt(lambda: instance.keep_connected(view))
+    faults += instance.link_faults
     faults += attempt(lambda: _keep_record(instance, view))
     faults += attempt(lambda: instance.save_record(view))
     faults += attempt(instance.backing.reserve_space)

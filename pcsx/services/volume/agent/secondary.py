@@ -2,21 +2,27 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 from pcsx.services.ocf.call import ActionFailed
 from pcsx.services.volume import decisions
 from pcsx.services.volume.decisions import CopyAction, DiskState, NodeView
 from pcsx.services.volume.record import COPY_REQUEST, loss_request
 
 from .directories import seal
+from .encryption import check_kernel
 from .health import describe_secondary
 from .instance import VolumeInstance, take_down
 from .upkeep import attempt, publish_report
+
+_CAN_ENCRYPT: Final = "can-encrypt"
 
 
 def tend(instance: VolumeInstance) -> list[str]:
     """Bring this node in line with the record, and return what has failed."""
     view = instance.look()
     faults = attempt(lambda: _tend_copy(instance, view))
+    faults += instance.link_faults
     faults += attempt(lambda: _seal_directories(instance, view))
     faults += attempt(lambda: _drop_lapsed_request(instance, view))
 
@@ -74,6 +80,7 @@ def report(instance: VolumeInstance, faults: list[str]) -> NodeView:
         is_ready = view.mirror.disk is not DiskState.MISSING
     else:
         obstacles = attempt(lambda: _check_room(instance, view))
+        obstacles += attempt(lambda: _check_encryption(instance))
         faults = list(dict.fromkeys((*faults, *obstacles)))
         is_ready = not obstacles
 
@@ -87,3 +94,9 @@ def _check_room(instance: VolumeInstance, view: NodeView) -> None:
     keeps_old = view.record is not None and decisions.may_be_unique(view.local, view.record)
     if obstacle := instance.backing.find_obstacle(_needed(view), keeps_old=keeps_old):
         raise ActionFailed(obstacle)
+
+
+def _check_encryption(instance: VolumeInstance) -> None:
+    if instance.settings.is_encrypted and not instance.state.get(_CAN_ENCRYPT):
+        check_kernel(instance.settings.name, instance.cluster.addresses[instance.node])
+        instance.state.set(_CAN_ENCRYPT)

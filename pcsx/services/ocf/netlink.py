@@ -1,0 +1,70 @@
+"""Send requests to the kernel over netlink(7), and decode its replies."""
+
+from __future__ import annotations
+
+import os
+import socket
+import struct
+
+_NETLINK_ROUTE = 0
+_NLMSG_ERROR = 2
+_NLMSG_DONE = 3
+_NLM_F_REQUEST = 1
+NLM_F_ACK = 4
+_NLM_F_DUMP_INTR = 0x10
+NLM_F_DUMP = 0x300
+NLM_F_CREATE = 0x400
+
+_NLMSGHDR = struct.Struct("=IHHII")
+_RTATTR = struct.Struct("=HH")
+
+
+def request(
+    kind: int, body: bytes, flags: int = NLM_F_ACK, protocol: int = _NETLINK_ROUTE
+) -> list[bytes]:
+    """Send one request, and return the bodies of its replies. Raise `OSError`."""
+    header = _NLMSGHDR.pack(_NLMSGHDR.size + len(body), kind, _NLM_F_REQUEST | flags, 1, 0)
+    while True:
+        with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, protocol) as kernel:
+            kernel.send(header + body)
+            if (replies := _receive(kernel)) is not None:
+                return replies
+
+
+def _receive(kernel: socket.socket) -> list[bytes] | None:
+    """Return the replies to a request, or None if it must be repeated."""
+    replies = list[bytes]()
+    data = b""
+    while True:
+        data = data or kernel.recv(1 << 16)
+        size, kind, flags, _, _ = _NLMSGHDR.unpack_from(data)
+        body = data[_NLMSGHDR.size : size]
+        data = data[_align(size) :]
+        # The list has changed while it was read. A stop could miss its address, and succeed.
+        if flags & _NLM_F_DUMP_INTR:
+            return None
+        if kind in (_NLMSG_ERROR, _NLMSG_DONE):
+            if (error := -struct.unpack_from("=i", body)[0]) > 0:
+                raise OSError(error, os.strerror(error))
+            return replies
+        replies.append(body)
+
+
+def encode_attribute(kind: int, value: bytes) -> bytes:
+    """Return an attribute, padded so that another can follow it."""
+    size = _RTATTR.size + len(value)
+    return (_RTATTR.pack(size, kind) + value).ljust(_align(size), b"\0")
+
+
+def decode_attributes(data: bytes) -> dict[int, bytes]:
+    """Return the values of the attributes in *data*, by their kind."""
+    attributes = {}
+    while data:
+        size, kind = _RTATTR.unpack_from(data)
+        attributes[kind] = data[_RTATTR.size : size]
+        data = data[_align(size) :]
+    return attributes
+
+
+def _align(size: int) -> int:
+    return (size + 3) & ~3

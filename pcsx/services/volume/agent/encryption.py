@@ -1,0 +1,244 @@
+"""Encrypt and authenticate a mirror's traffic with the kernel's IPsec.
+
+Policies make the kernel drop whatever is not protected on the mirror's TCP port, so a link without
+keys carries nothing. On the wire, all packets are UDP between that port number of both nodes.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import fcntl
+import hashlib
+import json
+import os
+import re
+import socket
+import time
+from collections.abc import Iterator
+from typing import Final, NamedTuple
+
+from pcsx.services.ocf.call import ActionFailed
+from pcsx.services.ocf.files import read, remove, write
+from pcsx.services.ocf.tools import call_tool, publish_attribute
+from pcsx.services.volume.settings import RUN_DIRECTORY
+from pcsx.system import agent_key
+
+from .closed_connections import discard_unsent_data
+from .esp_socket import hold_socket, release_socket
+from .ipsec import KEY_BYTES, Ipsec, IpsecPolicy, SecurityAssociation
+from .key_exchange import NONCE_BYTES, KeyMemory, KeyOffer, LinkEnds, plan_keys
+
+_DIRECTORY: Final = f"{RUN_DIRECTORY}/.links"
+
+
+class MirrorLink(NamedTuple):
+    """The connection of the volume *name* from the *address* of *node*. There may be no *peer*."""
+
+    name: str
+    port: int
+    node: str
+    address: str
+    peer: str = ""
+    peer_address: str = ""
+
+
+class MirrorLinkState(NamedTuple):
+    """How far a link has come. In no state does it carry clear text."""
+
+    has_keys: bool = False
+    """Whether each end can decrypt what the other sends."""
+    fault: str = ""
+    """What an administrator must fix on this node, if anything."""
+
+
+class _Notes(NamedTuple):
+    """What one call leaves for the next. It has no secret, and does not survive a reboot."""
+
+    keys: KeyMemory = KeyMemory()
+    socket_holder: int = 0
+
+
+def protect(link: MirrorLink) -> MirrorLinkState:
+    """Drop all clear text on the link's port, and take the next step towards agreed keys.
+
+    Raise `ActionFailed` if the port is not protected. DRBD must then not use it.
+    """
+    ends = LinkEnds(link.name, link.port, _pack(link.address), _pack(link.peer_address))
+    if ends.peer and len(ends.peer) != len(ends.local):
+        raise ActionFailed(f"this node and {link.peer} must both use IPv4, or both IPv6")
+
+    ipsec = Ipsec(_reqid(link.name))
+    try:
+        with _locked(link.name):
+            if not os.path.exists(_notes_path(link.name)):
+                write(_notes_path(link.name), "")  # `unprotect` goes by this file
+
+            # Those for a former peer stay, because DRBD may still be sending to it.
+            for policy in _list_policies(ends) - ipsec.list_policies():
+                ipsec.add_policy(policy)
+
+            try:
+                return _update_keys(link, ends, ipsec)
+            except OSError as error:
+                return MirrorLinkState(fault=_explain(error))
+    except FileExistsError:
+        text = f"port {link.port} already has another IPsec policy; see: ip xfrm policy"
+        raise ActionFailed(text) from None
+    except OSError as error:
+        raise ActionFailed(_explain(error)) from None
+
+
+def check_kernel(name: str, address: str) -> None:
+    """Raise `ActionFailed` unless the kernel could encrypt a link from this node's *address*."""
+    ipsec = Ipsec(_reqid(name))
+    unused = SecurityAssociation(_pack(address), _pack(address), spi=_reqid(name))
+    try:
+        ipsec.delete_association(unused)
+        ipsec.add_association(unused, os.urandom(KEY_BYTES), port=1)
+        ipsec.delete_association(unused)
+    except OSError as error:
+        raise ActionFailed(_explain(error)) from None
+
+
+def unprotect(name: str) -> None:
+    """Undo `protect`, if it has been called. From then on, the port carries clear text."""
+    if not os.path.exists(_notes_path(name)):
+        return
+
+    # What cannot be removed keeps dropping packets. That is no reason to fail a stop.
+    with contextlib.suppress(OSError), _locked(name):
+        release_socket(name)
+
+        ipsec = Ipsec(_reqid(name))
+        for association in ipsec.list_associations():
+            ipsec.delete_association(association)
+        _delete_policies(ipsec)
+        remove(_notes_path(name))
+
+    with contextlib.suppress(ActionFailed):
+        publish_attribute(_attribute(name), "")
+
+
+def _explain(error: OSError) -> str:
+    if error.filename:
+        return f"cannot encrypt the mirror ({error.filename}: {error.strerror})"
+    return (
+        f"cannot encrypt the mirror ({error.strerror}); use a kernel with IPsec "
+        "(modules xfrm_user, esp4 or esp6, and gcm), or encryption=none"
+    )
+
+
+def _list_policies(ends: LinkEnds) -> set[IpsecPolicy]:
+    """Return the policies for DRBD's server, from and to any host, and for its client."""
+    policies = {
+        IpsecPolicy(is_inbound=True, destination=ends.local, destination_port=ends.port),
+        IpsecPolicy(is_inbound=False, source=ends.local, source_port=ends.port),
+    }
+    if ends.peer:
+        policies |= {
+            IpsecPolicy(True, source=ends.peer, source_port=ends.port, destination=ends.local),
+            IpsecPolicy(
+                False, source=ends.local, destination=ends.peer, destination_port=ends.port
+            ),
+        }
+    return policies
+
+
+def _delete_policies(ipsec: Ipsec) -> None:
+    policies = ipsec.list_policies()
+    for policy in policies:
+        if not policy.is_inbound:
+            discard_unsent_data(policy)
+    for policy in policies:
+        ipsec.delete_policy(policy)
+
+
+def _update_keys(link: MirrorLink, ends: LinkEnds, ipsec: Ipsec) -> MirrorLinkState:
+    packets = ipsec.list_associations()
+    cluster_key = agent_key.read(os.environ.get("PCSX_RUN_DIR", "/run/pcsx"))
+    if not cluster_key:
+        for association in packets:
+            ipsec.delete_association(association)
+        return MirrorLinkState(fault="the daemon has provided no key for the mirror; restart pcsx")
+
+    notes = _read_notes(link.name)
+    try:
+        holder = hold_socket(link.name, ends.local, link.port, notes.socket_holder)
+    except OSError as error:
+        text = f"the mirror cannot use UDP port {link.port} of {link.address} ({error.strerror})"
+        return MirrorLinkState(fault=text)
+
+    offers = _read_offers(link.name)
+    plan = plan_keys(
+        ends,
+        cluster_key,
+        notes.keys,
+        packets=packets,
+        peer_offer=KeyOffer.parse(offers.get(link.peer, "")),
+        fresh_nonce=os.urandom(NONCE_BYTES).hex(),
+        now=time.monotonic(),
+    )
+
+    # If this came later, an agent that is killed in between could install the same key again.
+    if (new_notes := _Notes(plan.memory, holder)) != notes:
+        write(_notes_path(link.name), json.dumps(new_notes))
+
+    for association, key in plan.add.items():
+        ipsec.add_association(association, key, link.port)
+    for association in plan.delete:
+        ipsec.delete_association(association)
+
+    if offers.get(link.node) != plan.offer.text():
+        with contextlib.suppress(ActionFailed):  # the next call tries again
+            publish_attribute(_attribute(link.name), plan.offer.text())
+    return MirrorLinkState(has_keys=plan.is_agreed)
+
+
+def _read_offers(name: str) -> dict[str, str]:
+    """Return each node's offer; none while the daemon does not answer."""
+    try:
+        listing = call_tool("attrd_updater", "--query", "--all", f"--name={_attribute(name)}")
+    except ActionFailed:
+        return {}
+    return dict(re.findall(r'host="([^"]+)" value="(.*)"$', listing, re.MULTILINE))
+
+
+def _read_notes(name: str) -> _Notes:
+    try:
+        (nonce, installed, key_id, key_changed_at), holder = json.loads(read(_notes_path(name)))
+        return _Notes(KeyMemory(nonce, tuple(installed), key_id, key_changed_at), holder)
+    except (ValueError, TypeError):
+        return _Notes()
+
+
+@contextlib.contextmanager
+def _locked(name: str) -> Iterator[None]:
+    """Keep out other calls, which could both install a key that neither has noted."""
+    os.makedirs(RUN_DIRECTORY, mode=0o700, exist_ok=True)
+    os.makedirs(_DIRECTORY, mode=0o700, exist_ok=True)
+    with open(f"{_DIRECTORY}/{name}.lock", "w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        yield
+
+
+def _notes_path(name: str) -> str:
+    return f"{_DIRECTORY}/{name}.json"
+
+
+def _attribute(name: str) -> str:
+    return f"pcsx-mirror-{name}"
+
+
+def _reqid(name: str) -> int:
+    """Return the number that marks what belongs to a volume. IKE daemons use small ones."""
+    digest = hashlib.sha256(f"pcsx volume {name}".encode()).digest()
+    return int.from_bytes(digest[:4]) | 1 << 31
+
+
+def _pack(address: str) -> bytes:
+    if not address:
+        return b""
+    try:
+        return socket.inet_pton(socket.AF_INET6 if ":" in address else socket.AF_INET, address)
+    except OSError:
+        raise ActionFailed(f"the mirror cannot use {address}, which is no IP address") from None
