@@ -39,6 +39,7 @@ nav:
   - Services:
       - services/recipes.md
       - services/systemd-unit.md
+      - services/containers.md
       - services/apache-haproxy.md
       - services/postgresql.md
       - services/postgresql-settings.md

@@ -13,6 +13,9 @@ CLAIMS_OF_REMOVED_NODES: Final = 7
 WATCHDOG_TESTS: Final = 7
 """From this level on, all nodes can test their watchdogs, and act on the recorded result."""
 
+COMPOSE_STACKS: Final = 7
+"""From this level on, all nodes have the agent `ocf:pcsx:compose`."""
+
 UDP_CHECKS: Final = 7
 """From this level on, all nodes run `udp://` health checks. Earlier releases ignore them."""
 

@@ -20,6 +20,8 @@ from pcsx.text.listing import listed
 DATA: Final = "pcsx-data"
 """The meta attribute that, if it is `none`, declares a program's local files dispensable."""
 _PATH_MAX: Final = 120
+_CONTAINER_VOLUME: Final = "/_data"
+"""The end of the path of a volume of Docker or Podman."""
 
 
 def is_data_dispensable(meta: Pairs) -> bool:
@@ -49,11 +51,16 @@ def local_data_problems(reports: Mapping[str, StartReport]) -> Iterator[Problem]
     ids = {id for report in reports.values() for id in report.get("local_data", ())}
     for id in sorted(ids):
         nodes = _nodes_with_data(reports, id)
-        directories = ",".join(_list_directories(reports, id, nodes))
+        directories = _list_directories(reports, id, nodes)
+        advice = f"To mirror it, run the recipe app with data={','.join(directories)} and --update"
+        if any(path.endswith(_CONTAINER_VOLUME) for path in directories):
+            advice = (
+                "To mirror named volumes, run the recipe app with compose=, data=all and --update"
+            )
+
         text = (
-            f"{_describe(reports, id, nodes)}. To mirror it, run the recipe app with "
-            f"data={directories} and --update. If it is dispensable, use data=none, or set "
-            f"{DATA}=none."
+            f"{_describe(reports, id, nodes)}. {advice}. If it is dispensable, use data=none, or "
+            f"set {DATA}=none."
         )
         yield new_problem(kinds.LOCAL_DATA, text, nodes=nodes, resources=[id])
 

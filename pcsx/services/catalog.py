@@ -17,6 +17,7 @@ from pcsx.services.model import AgentKey, Provides, ServiceAgent, ServiceDescrip
 _FOLDERS: Final = (
     "app",
     "job",
+    "compose",
     "virtual_ip",
     "web",
     "haproxy",
@@ -134,6 +135,10 @@ AGENTS_WITH_PEERS: Final = _select(lambda agent: agent.connects_by_node_name)
 SELF_LIMITING_AGENTS: Final = _select(lambda agent: agent.limits_own_calls)
 COMMAND_AGENTS: Final = _select(lambda agent: agent.runs_command)
 SCHEDULED_AGENTS: Final = _select(lambda agent: agent.is_scheduled)
+CONTAINER_AGENTS: Final = {
+    agent.key: folder for agent, folder in _FOLDER_OF.items() if agent.runs_containers
+}
+"""The folder of each agent that runs containers."""
 AGENTS_WITH_PROTECTED_RECORDS: Final = _select(lambda agent: agent.has_protected_records)
 
 RECORD_PREFIXES: Final = tuple(filter(None, (known.record_prefix for known in SERVICES.values())))

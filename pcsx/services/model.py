@@ -97,6 +97,8 @@ class ServiceAgent(NamedTuple):
     """Whether it mounts a mirror over any directories, which is as good as running code."""
     is_scheduled: bool = False
     """Whether it is a job, whose runs are recorded in the log."""
+    runs_containers: bool = False
+    """Whether it runs containers, whose logs its `agent/inspection.py` reads."""
     has_protected_records: bool = False
     """Whether the attributes named after its resource decide which data is kept."""
     record_suffixes: tuple[str, ...] = ()

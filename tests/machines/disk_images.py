@@ -47,17 +47,17 @@ def disk_image(packages: str) -> Path:
         directory.mkdir()
         root = directory / "root"
         sh("cp", "--archive", "--reflink=auto", base, root)
-        shutil.copy(_cached_package(), root / "pcsx.deb")
+        shutil.copy(cached_package(), root / "pcsx.deb")
 
         variables = {"root": str(root), "disk": str(directory / "image")}
         sh("unshare", "--mount", "--pid", "--fork", "--uts", "sh", "-ec", PREPARE, env=variables)
         shutil.rmtree(root)
 
-    inputs = (base.name, _cached_package().parent.name, PREPARE)
+    inputs = (base.name, cached_package().parent.name, PREPARE)
     return cached_directory("disk", inputs, build) / "image"
 
 
-def _cached_package() -> Path:
+def cached_package() -> Path:
     """Return a Debian package that has this checkout's unit. Only its code can be out of date."""
 
     def build(directory: Path) -> None:

@@ -59,15 +59,16 @@ class DiskMachines(Machines):
         memory: str = "640M",
         has_write_cache: bool = True,
         lifetime_s: int = 3 * 3600,
+        packages: str = PACKAGES,
     ) -> None:
-        super().__init__(count, name, release=13, packages=PACKAGES, disk="1G", memory=memory)
+        super().__init__(count, name, release=13, packages=packages, disk="1G", memory=memory)
         self._program = RIGS / "machines/disk_machines.py"
         self._settings = {"has_write_cache": has_write_cache, "lifetime_s": lifetime_s}
 
     def _boot(self, words: tuple[str, ...]) -> None:
         self.place.mkdir(parents=True)
         (self.place / "settings.json").write_text(json.dumps(self._settings))
-        super()._boot((*words, "--image", str(disk_image(PACKAGES))))
+        super()._boot((*words, "--image", str(disk_image(self._packages))))
 
     def boot(self, node: str) -> None:
         """Power the machine on unless it is on, and wait until it takes commands."""
@@ -105,7 +106,7 @@ class DiskMachines(Machines):
 
     def update_code(self) -> None:
         """Give the machines that are on this checkout's code. No daemon is restarted."""
-        code = compile_code(PACKAGES)
+        code = compile_code(self._packages)
         files = {
             str(path.relative_to(code)): path.stat().st_mtime_ns
             for path in (code / "pcsx").rglob("*")

@@ -17,6 +17,7 @@ from pcsx.cib.elements import RESOURCES
 from pcsx.services.catalog import (
     ADDRESS_MOVERS,
     COMMAND_AGENTS,
+    CONTAINER_AGENTS,
     RECORD_PREFIXES,
     SCHEDULED_AGENTS,
     VOLUME_AGENTS,
@@ -48,7 +49,9 @@ HARMLESS_META: Final = frozenset(
 """
 PROTECTED_DATABASE_PARAMETERS: Final = frozenset(("settings", "hba"))
 """Parameters for PostgreSQL's settings and pg_hba rules, which can run commands as its user."""
-_AGENTS_THAT_RUN_CODE: Final = COMMAND_AGENTS | ADDRESS_MOVERS | SCHEDULED_AGENTS | VOLUME_AGENTS
+_AGENTS_THAT_RUN_CODE: Final = (
+    COMMAND_AGENTS | ADDRESS_MOVERS | SCHEDULED_AGENTS | VOLUME_AGENTS | {*CONTAINER_AGENTS}
+)
 
 
 class Controls(RecordOwners):

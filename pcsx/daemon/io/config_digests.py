@@ -9,7 +9,7 @@ from __future__ import annotations
 import hmac
 import os
 import re
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Final
 
 from pcsx.readiness.drift import IGNORE_FILES, is_accepted
@@ -75,6 +75,14 @@ class ConfigReader:
         return ConfigDigests(
             is_running=is_running, basis=basis, ignored=self._ignored, sources=digests
         )
+
+    def digest_versions(self, versions: Mapping[str, str]) -> dict[str, SourceDigest]:
+        """Return a source without files for each of the *versions*, such as those of images."""
+        return {
+            _printable(name): SourceDigest(self._digest(version.encode()), None)
+            for name, version in versions.items()
+            if not is_accepted(name, self._ignored)
+        }
 
     def _is_excluded(self, path: str) -> bool:
         return is_accepted(path, self._ignored) or self._moves_with_service(path)

@@ -20,12 +20,12 @@ from typing import Final
 from pcsx.agents.invoke import unit_of_resource
 from pcsx.errors import PcsxError
 from pcsx.readiness.local_data import is_data_dispensable
-from pcsx.readiness.machine import data_files
+from pcsx.readiness.machine import agents, data_files
 from pcsx.readiness.machine.data_files import FileSystems, parse_mounts
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import is_within
 from pcsx.readiness.start_checks import Activity, LocalDataFiles, StartCheck
-from pcsx.services.catalog import WEB_SERVERS
+from pcsx.services.catalog import CONTAINER_AGENTS, WEB_SERVERS
 
 PROCESSES_MAX: Final = 32
 DESCRIPTORS_MAX: Final = 1024
@@ -64,7 +64,9 @@ def find_local_data(
         # A standby is not searched, because a mount may hide its files once the service starts.
         if check.resource in activity.running:
             with suppress(PcsxError):  # the unit's own checks report that systemd does not respond
-                files |= _search_unit(check, node, storage)
+                files |= _search_mounts(agents.find_inputs(check, node).data_paths, storage)
+                if check.agent not in CONTAINER_AGENTS:
+                    files |= _search_unit(check, node, storage)
 
         if files:
             evidence[check.resource] = LocalDataFiles(definition, _outermost(files))
@@ -76,7 +78,8 @@ def _is_searched(check: StartCheck) -> bool:
     if check.is_clone or check.agent[2].removesuffix(".service") in WEB_SERVERS:
         return False
     unit = unit_of_resource(check.agent, check.resource)
-    return unit.endswith(".service") and not is_data_dispensable(check.meta)
+    is_program = unit.endswith(".service") or check.agent in CONTAINER_AGENTS
+    return is_program and not is_data_dispensable(check.meta)
 
 
 def _describe_storage(check: StartCheck, node: MachineFacts) -> FileSystems:
@@ -95,6 +98,16 @@ def _outermost(files: Mapping[str, str]) -> dict[str, str]:
         if len(kept) < DIRECTORIES_MAX and not any(is_within(directory, top) for top in kept):
             kept[directory] = files[directory]
     return kept
+
+
+def _search_mounts(paths: Sequence[str], storage: FileSystems) -> dict[str, str]:
+    """Return a data file for each of the *paths* that a container mounts for writing."""
+    files = {}
+    for path in filter(storage.is_local, paths):
+        root = os.path.realpath(path)
+        if storage.is_local(root) and (file := _find_data_file(root, storage, since_s=0)):
+            files[root] = file
+    return files
 
 
 def _search_unit(check: StartCheck, node: MachineFacts, storage: FileSystems) -> dict[str, str]:

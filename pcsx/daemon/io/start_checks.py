@@ -194,6 +194,8 @@ class _Checker:
             id = self._check.resource
             reader = ConfigReader(self._check, self._config_key, self._excuses.moves_with_service)
             configs[id] = reader.read(examined.config_sources, is_running=id in activity.running)
+            versions = agents.find_inputs(self._check, self._node).versions
+            configs[id]["sources"] |= reader.digest_versions(versions)
             return (CheckRemark(UNCHECKED, text) for text in reader.failures)
 
         return self._collect(digest)
@@ -229,9 +231,12 @@ class _Checker:
             yield from self._collect(
                 lambda: self._classify_unmet(agents.unmet_by(check, self._node))
             )
-        yield from self._collect(
-            lambda: check_ports(check, self._node, self._excuses, examined.listeners, activity)
-        )
+
+        def check_all_ports() -> Iterator[CheckRemark]:
+            listeners = (*examined.listeners, *agents.find_inputs(check, self._node).listeners)
+            return check_ports(check, self._node, self._excuses, listeners, activity)
+
+        yield from self._collect(check_all_ports)
 
     def find_dead_interface(self) -> str:
         if self._check.agent[2] in ADDRESS_AGENTS and "machine" not in self._check.skipped:
@@ -287,6 +292,10 @@ class _Checker:
             yield from self._check_agent(invocation, program)
         elif "unit" not in check.skipped:
             yield from self._check_unit(invocation, invocation.unit.unit)
+
+        inputs = agents.find_inputs(check, self._node)
+        self._files += inputs.files
+        self._config_sources += inputs.files
 
         if "files" not in check.skipped:
             for parameter, path, is_content in compared_files(check):

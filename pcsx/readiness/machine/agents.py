@@ -9,7 +9,7 @@ from typing import Final, TypeVar
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
 from pcsx.readiness.machine.servers import ServerTest
-from pcsx.readiness.machine.service_checks import ServiceChecks, StartCommand
+from pcsx.readiness.machine.service_checks import ServiceChecks, ServiceInputs, StartCommand
 from pcsx.readiness.start_checks import StartCheck
 from pcsx.services.catalog import import_from_services
 from pcsx.services.model import AgentKey, parse_key
@@ -71,6 +71,15 @@ def unmet_now(check: StartCheck, node: MachineFacts) -> Iterator[Unmet]:
     for service in _SERVICES:
         if service.every_round is not None:
             yield from service.every_round(check, node)
+
+
+def find_inputs(check: StartCheck, node: MachineFacts) -> ServiceInputs:
+    """Return what the resource of *check* uses, as far as a service knows that."""
+    if "machine" not in check.skipped:
+        for service in _SERVICES:
+            if service.inputs is not None and (inputs := service.inputs(check, node)):
+                return inputs
+    return ServiceInputs()
 
 
 def is_portable(check: StartCheck) -> bool:

@@ -31,6 +31,19 @@ class StartCommand(NamedTuple):
     """
 
 
+class ServiceInputs(NamedTuple):
+    """What a resource uses on a node, beyond what its parameters and its unit show."""
+
+    files: tuple[str, ...] = ()
+    """Its configuration files and directories, which must be the same on all nodes."""
+    versions: Mapping[str, str] = {}
+    """A digest of anything else that must be the same, by a name such as `image:nginx`."""
+    listeners: tuple[tuple[str, int], ...] = ()
+    """The addresses and TCP ports that must be free."""
+    data_paths: tuple[str, ...] = ()
+    """The directories and files that it is writing to."""
+
+
 class ServiceChecks(NamedTuple):
     """The readiness checks of a service. Its `readiness.py` defines one as `CHECKS`.
 
@@ -54,6 +67,8 @@ class ServiceChecks(NamedTuple):
     """A check for any systemd unit, whose name it gets."""
     every_round: Callable[[StartCheck, MachineFacts], Iterator[Unmet]] | None = None
     """A check for any resource, whose result can change while no file does, and is not cached."""
+    inputs: Callable[[StartCheck, MachineFacts], ServiceInputs | None] | None = None
+    """Returns the inputs of a resource that it knows, and None for any other."""
 
 
 def check_settings(find: Callable[[Params, MachineFacts], Iterator[Unmet]]) -> AgentCheck:

@@ -20,6 +20,7 @@ from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
 from pcsx.services.app.config import APP_AGENT, PARAMETERS, Application
 from pcsx.services.app.readiness import UNWATCHED, is_unwatched
+from pcsx.services.compose.service import COMPOSE_AGENT
 from pcsx.services.job.service import JOB_AGENT
 from pcsx.services.recipes.common_parts import GroupPart, UnitServer
 from pcsx.services.recipes.part import CheckPart, Gathered, RecipePart
@@ -32,6 +33,7 @@ from pcsx.shell.crm.lexer import quote
 from pcsx.text.listing import listed
 
 HINT: Final = "pcsx recipe app --help"
+_SERVER_AGENTS: Final = (APP_AGENT, COMPOSE_AGENT, JOB_AGENT)
 _KILL_S: Final = 10
 """The time that a stop has left once systemd sends SIGKILL."""
 _SHELL_SYNTAX: Final = r"[|&;<]+|[12&]?>.*|.*[;&]|(\S+=)?~\w*(/.*)?|.*/[^/]*\*.*"
@@ -74,8 +76,12 @@ class ApplicationServer(UnitServer):
         return timeouts, [*_check_stops(name, units), *_check_is_watched(values, units)]
 
     def derive(self, values: Values) -> Values:
+        if values["compose"]:  # `compose/parts.py` describes the resource
+            return {}
         if bool(values["command"]) == bool(values["unit"]):
-            raise invalid_value("command", "the recipe app needs either command= or unit=", HINT)
+            raise invalid_value(
+                "command", "the recipe app needs either command=, unit= or compose=", HINT
+            )
         if values.get("is_job"):
             return {}
         return _describe_unit(values) if values["unit"] else _describe_command(values)
@@ -232,7 +238,7 @@ def _find_renamed_part(values: Values, cib: Cib) -> tuple[str, str] | None:
                 return group.get("id", ""), id
             continue
         for member in members:
-            if server not in members and agent_of(cib, member) in (APP_AGENT, JOB_AGENT, unit):
+            if server not in members and agent_of(cib, member) in (*_SERVER_AGENTS, unit):
                 original = member.removesuffix("-server")
                 return (member, server) if original == member else (id, original)
         for member in members:

@@ -1,4 +1,4 @@
-"""The recipe `app`: a command or a systemd unit, with an optional virtual IP and health check."""
+"""The recipe `app`: a command, a unit or a Compose stack, with a virtual IP and a health check."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ from typing import Final
 
 from pcsx.services.app.config import STOP_TIMEOUT
 from pcsx.services.app.parts import HINT, ApplicationGroup, ApplicationServer
+from pcsx.services.compose.parts import COMPOSE_VALUES, ComposeStack, LauncherCheck
 from pcsx.services.job.config import DRAIN_TIMEOUT
 from pcsx.services.job.parts import JobPlacement, ScheduledJob
 from pcsx.services.recipes.common_parts import ClientCheck
@@ -24,6 +25,7 @@ _VALUES: Final = f"""command=: the program and its arguments; it must stay in th
     timezone=: the time zone of a job's schedule; defaults to that of the nodes
     drain_timeout=: how long a move waits for a job's run; defaults to {DRAIN_TIMEOUT}
     with=: the service on whose node a job runs
+{COMPOSE_VALUES}
     ip=: a virtual IP that moves with the program
     prefix=: the prefix length of the network, such as 24
     nic=: the interface for the virtual IP
@@ -42,10 +44,12 @@ def _advice(values: Values) -> str:
 
 RECIPE: Final = Recipe(
     "app",
-    "Your own program, from a command or a systemd unit",
+    "Your own program, from a command, a systemd unit or a Compose file",
     service_values(_VALUES),
     parts=(
         ScheduledJob(),
+        ComposeStack(),
+        LauncherCheck(),
         ApplicationGroup(OptionalAddress(HINT), ApplicationServer(ClientCheck(HINT))),
         JobPlacement(),
         MirroredData(),

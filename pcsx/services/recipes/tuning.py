@@ -43,7 +43,12 @@ def _list_derived_timeouts(present: Cib, desired: Cib, id: str) -> set[str]:
     names = {"migrate_to"}  # it grows with the guest's memory
     old = every_parameter(present, id)
     new = every_parameter(desired, id)
-    operations = {"stop_timeout": "stop", "drain_timeout": "stop", "directories": "promote"}
+    operations = {
+        "stop_timeout": "stop",
+        "drain_timeout": "stop",
+        "directories": "promote",
+        "volume_dir": "start",
+    }
     for parameter, operation in operations.items():
         if old.get(parameter) != new.get(parameter):
             names.add(operation)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from typing import TypedDict
 
 from pcsx.agents.invoke import unit_of_resource
@@ -10,12 +11,13 @@ from pcsx.cib.security.secrets import secrets_of
 from pcsx.errors import Failed
 from pcsx.pe.model import Primitive
 from pcsx.readiness.machine.facts import MachineFacts
-from pcsx.services.catalog import COMMAND_AGENTS, SCHEDULED_AGENTS
+from pcsx.services.catalog import COMMAND_AGENTS, CONTAINER_AGENTS, SCHEDULED_AGENTS
 from pcsx.services.job.config import command_unit, runner_unit
 from pcsx.shell.agents.secrets import private_in
 from pcsx.shell.context import CommandContext
 from pcsx.text.plain_text import one_line
 from pcsx.text.redact import redacted, without_values
+from pcsx.text.typed_json import decode
 
 
 class ServiceJournal(TypedDict):
@@ -31,6 +33,11 @@ def read_journal(
     run: CommandContext, primitive: Primitive, node: str, facts: MachineFacts
 ) -> ServiceJournal:
     """Return the journal of *primitive* from the *facts* of *node*, or raise a `PcsxError`."""
+    if folder := CONTAINER_AGENTS.get(primitive.agent):
+        request = {**every_parameter(run.cib(), primitive.base_id), "query": "logs"}
+        lines = decode(list[str], facts.inspect(folder, json.dumps(request)))
+        return _redact(run, primitive, node, "its containers", "\n".join(lines))
+
     agent = primitive.agent[2]
     if unit := unit_of_resource(primitive.agent, primitive.base_id):
         query = "unit-journal"
@@ -74,8 +81,13 @@ def _read_source(
     output = facts.query(query, source)
     if output.status:
         raise Failed(output.err.strip() or f"journalctl exited with status {output.status}")
+    return _redact(run, primitive, node, source, output.out)
 
+
+def _redact(
+    run: CommandContext, primitive: Primitive, node: str, source: str, output: str
+) -> ServiceJournal:
     private = private_in(run, run.cib())
-    text = without_values(output.out.encode(), secrets_of(run.cib(), private)).decode()
+    text = without_values(output.encode(), secrets_of(run.cib(), private)).decode()
     lines = [one_line(redacted(line, private)) for line in text.splitlines()]
     return {"resource": primitive.base_id, "node": node, "source": source, "lines": lines}

@@ -1,0 +1,297 @@
+"""The actions of the Compose agent.
+
+A start has Compose create the containers without their restart policies. Monitors and stops ask the
+engine for the containers with the project's label, so they also find those that were started by
+hand. Stopped containers are kept, with their logs and anonymous volumes.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import os
+import re
+import sys
+import time
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+from pcsx.services.compose.agent import processes, volumes
+from pcsx.services.compose.agent.compose_file import render_override
+from pcsx.services.compose.agent.containers import (
+    ContainerFailure,
+    StackContainer,
+    find_failures,
+    is_running,
+    list_completed,
+)
+from pcsx.services.compose.agent.engine import CannotRun, Engine, EngineError
+from pcsx.services.compose.agent.record import (
+    StackRecord,
+    load_record,
+    locate_file,
+    save_record,
+    write_file,
+)
+from pcsx.services.compose.agent.stopping import POLL_S, remove_restart_policies, stop_stack
+from pcsx.services.compose.config import DOCKER, ENGINES, PARAMETERS, PROJECT_NAME, StackSettings
+from pcsx.services.compose.config_stack import Stack
+from pcsx.services.ocf.call import (
+    FAILED,
+    NOT_CONFIGURED,
+    NOT_INSTALLED,
+    NOT_RUNNING,
+    OK,
+    UNKNOWN_ACTION,
+    ActionFailed,
+    get_parameter,
+    print_exit_reason,
+)
+
+STABLE_S: Final = 5
+"""How long the containers must stay up after a new version or a crash."""
+STARTUP_S: Final = 60
+"""For this long after a start, a container that crashes at once is started again."""
+RESTARTS_MAX: Final = 10
+RESTART_DELAY_S: Final = 2
+PROBE_S: Final = 15
+_MARGIN_S: Final = 3
+"""The agent gives up this long before its timeout, so that it can report why."""
+
+Variables = Iterable[tuple[str, str]]
+
+
+def start(engine: Engine, settings: StackSettings) -> None:
+    """Start the containers, and wait until they are running and healthy."""
+    stack, variables = engine.read_stack(settings)
+    version = _compute_version(engine, settings, stack)
+    previous = load_record(settings.project)
+
+    # This comes first, so that a stop knows that the engine may have a start pending.
+    record = StackRecord(stack, version, started_s=0)
+    save_record(record)
+    volumes.mirror_volumes(engine, settings, stack.volumes, os.environ.get("PCSX_NODE", ""))
+
+    override = locate_file(settings.project, "override.json")
+    write_file(override, render_override(stack, settings, version))
+    command = [*settings.command, "-f", str(override), "up", "-d", "--no-build", "--remove-orphans"]
+    output = engine.run(command, directory=settings.directory)
+
+    # A deployment is rolled back only if its start fails. A move does not need to wait for that.
+    is_new_version = previous is not None and (
+        previous.version != version or not previous.started_s
+    )
+    containers = _await_containers(engine, record, STABLE_S if is_new_version else 0)
+
+    # podman-compose exits with 0 whatever happens, so the containers have the last word.
+    if failure := next(find_failures(stack.services, containers, ()), None):
+        has_run = failure.container is not None and failure.container.state != "created"
+        reason = failure.text if has_run else f"{failure.text}. {_mask(output.error, variables)}"
+        raise _report(engine, failure._replace(text=reason))
+    if output.status:
+        raise ActionFailed(f"Compose failed with {_mask(output.error, variables)}")
+
+    _require_no_restart_policy(engine, containers)
+    save_record(_update_record(record._replace(started_s=time.monotonic()), containers))
+
+
+def _compute_version(engine: Engine, settings: StackSettings, stack: Stack) -> str:
+    """Return a digest of what the containers are created from. All images must be present."""
+    names = [service.image for service in stack.services]
+    images = engine.list_images(names)
+    if missing := [name for name in names if name not in images]:
+        engine.call("ps", "--quiet")  # raises the better error if the engine is down
+        raise ActionFailed(f"the image {missing[0]} is missing on this node", NOT_INSTALLED)
+
+    digest = hashlib.sha256(json.dumps([stack, images]).encode())
+    for path in (*settings.files, *stack.files):
+        with suppress(OSError):  # Compose reports it
+            digest.update(Path(path).read_bytes())
+    return digest.hexdigest()
+
+
+def _await_containers(engine: Engine, record: StackRecord, stable_s: float) -> list[StackContainer]:
+    """Return the containers once one has failed, or all have been healthy and up for *stable_s*.
+
+    Many files rely on a restart policy until the database is ready, so early crashes are retried.
+    """
+    services = record.stack.services
+    stable_at_s = time.monotonic() + stable_s
+    restarts = 0
+    while True:
+        containers = engine.list_containers(record.stack.project)
+        failures = list(find_failures(services, containers, record.completed))
+        crashed = [failure.container for failure in failures if failure.is_early_crash]
+        is_late = engine.remaining_s < 2 * RESTART_DELAY_S
+        if failures and (len(crashed) < len(failures) or restarts == RESTARTS_MAX or is_late):
+            return containers
+
+        starting = [
+            container.name
+            for container in containers
+            if container.is_working and container.health == "starting"
+        ]
+        if crashed:
+            time.sleep(RESTART_DELAY_S)
+            engine.attempt("start", *(container.id for container in crashed if container))
+            restarts += 1
+            stable_at_s = time.monotonic() + STABLE_S
+        elif starting and is_late and not record.started_s:
+            raise ActionFailed(f"the container {starting[0]} has not become healthy in time")
+        elif is_late or (not starting and time.monotonic() >= stable_at_s):
+            return containers
+        else:
+            time.sleep(POLL_S)
+
+
+def probe(engine: Engine, project: str) -> int:
+    """Report any part of the stack as running, so that the cluster learns of a stray copy."""
+    try:
+        containers = engine.limited_to(PROBE_S).list_containers(project)
+    except EngineError:
+        remaining = processes.find_processes(engine.name, project)
+        if remaining.pids:
+            return OK
+        if remaining.has_unknown:
+            raise
+        return NOT_RUNNING
+
+    with suppress(EngineError):  # the result is known, and the next probe tries again
+        remove_restart_policies(engine.limited_to(PROBE_S), containers)
+    return OK if is_running(containers) else NOT_RUNNING
+
+
+def monitor(engine: Engine, settings: StackSettings) -> None:
+    """Raise `ActionFailed` unless each service has its containers, and they are healthy."""
+    containers = _list_patiently(engine, settings.project)
+    if not is_running(containers):
+        exited = [container for container in containers if container.exit_status]
+        text = exited[0].describe_failure() if exited else "no container is running"
+        raise _report(engine, ContainerFailure(text, exited[0] if exited else None), NOT_RUNNING)
+
+    record = load_record(settings.project)
+    if record is None or record.container_ids != _list_ids(containers):
+        record = _adopt(engine, settings, record)
+    _require_no_restart_policy(engine, containers)
+
+    failure = next(find_failures(record.stack.services, containers, record.completed), None)
+    if failure and failure.is_early_crash and time.monotonic() < record.started_s + STARTUP_S:
+        containers = _await_containers(engine, record, STABLE_S)
+        failure = next(find_failures(record.stack.services, containers, record.completed), None)
+    if failure:
+        raise _report(engine, failure)
+
+    with suppress(OSError):  # a full /run is not the stack's failure
+        save_record(_update_record(record, containers))
+
+
+def _list_patiently(engine: Engine, project: str) -> list[StackContainer]:
+    """Return the containers. Those that outlive a restart of their engine have not failed."""
+    while True:
+        try:
+            return engine.list_containers(project)
+        except EngineError:
+            is_alive = processes.find_processes(engine.name, project).may_be_running
+            if not is_alive or engine.remaining_s < 2 * RESTART_DELAY_S:
+                raise
+        time.sleep(RESTART_DELAY_S)
+
+
+def _adopt(engine: Engine, settings: StackSettings, record: StackRecord | None) -> StackRecord:
+    """Return the record for containers that somebody has created or removed by hand."""
+    try:
+        stack, _ = engine.read_stack(settings)
+    except CannotRun:
+        if record is None:
+            raise
+        stack = record.stack
+
+    # After `down -v`, Compose creates empty volumes on this node's own disk.
+    if unmirrored := volumes.find_unmirrored(engine, settings, stack.volumes):
+        raise ActionFailed(f"the stack was started with the volume {unmirrored[0]} unmirrored")
+
+    if record is None:
+        # Its one-shot containers may have been pruned long ago.
+        completed = tuple(service.name for service in stack.services if service.is_awaited)
+        return StackRecord(stack, "", time.monotonic(), completed=completed)
+    return record._replace(stack=stack, is_active=True)
+
+
+def _require_no_restart_policy(engine: Engine, containers: Sequence[StackContainer]) -> None:
+    if not remove_restart_policies(engine, containers):
+        raise ActionFailed(f"a container has a restart policy, which {engine.name} cannot remove")
+
+
+def _list_ids(containers: Sequence[StackContainer]) -> tuple[str, ...]:
+    return tuple(container.id for container in containers if not container.is_one_off)
+
+
+def _update_record(record: StackRecord, containers: Sequence[StackContainer]) -> StackRecord:
+    completed = {*record.completed, *list_completed(record.stack.services, containers)}
+    return record._replace(container_ids=_list_ids(containers), completed=tuple(sorted(completed)))
+
+
+def _report(engine: Engine, failure: ContainerFailure, code: int = FAILED) -> ActionFailed:
+    """Print the last output of the failed container, which a rollback is about to replace."""
+    if container := failure.container:
+        with suppress(EngineError):
+            output = engine.limited_to(2).attempt("logs", "--tail=10", container.id)
+            for line in _mask(output.out + output.err, container.variables).splitlines():
+                print(f"{container.service}: {line}", file=sys.stderr)
+    return ActionFailed(failure.text, code)
+
+
+def _mask(text: str, variables: Variables) -> str:
+    from pcsx.services.compose.agent.masking import mask_secrets  # only failures need it
+
+    return mask_secrets(text, variables)
+
+
+def _run_action(action: str) -> int:
+    timeout_s = int(get_parameter("CRM_meta_timeout", "60000")) / 1000
+    until_s = time.monotonic() + max(timeout_s - _MARGIN_S, timeout_s / 2)
+    engine = Engine(get_parameter("engine", DOCKER), until_s)
+    project = get_parameter("project")
+    is_identified = engine.name in ENGINES and re.fullmatch(PROJECT_NAME, project)
+
+    # These two ignore the other parameters. Invalid ones would fail the stop, and fence the node.
+    if action == "stop":
+        if is_identified:
+            stop_stack(engine, project)
+        return OK
+    if action == "monitor" and get_parameter("CRM_meta_interval", "0") == "0":
+        return probe(engine, project) if is_identified else NOT_RUNNING
+
+    try:
+        settings = StackSettings.parse({name: get_parameter(name) for name in PARAMETERS})
+    except ValueError as error:
+        raise ActionFailed(str(error), NOT_CONFIGURED) from None
+    if not project:
+        raise ActionFailed("the parameter project is missing", NOT_CONFIGURED)
+
+    if action == "start":
+        start(engine, settings)
+    elif action == "monitor":
+        monitor(engine, settings)
+    return OK
+
+
+def main(action: str) -> int:
+    """Run *action*, and return its exit status."""
+    if action == "meta-data":
+        print(Path(__file__).with_name("metadata.xml").read_text(), end="")
+        return OK
+    if action not in ("start", "stop", "monitor", "validate-all"):
+        print_exit_reason(f"no such action: '{action}'")
+        return UNKNOWN_ACTION
+
+    try:
+        return _run_action(action)
+    except ActionFailed as error:
+        print_exit_reason(error)
+        return error.code
+    except OSError as error:
+        print_exit_reason(error)
+        return FAILED

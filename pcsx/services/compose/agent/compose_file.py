@@ -1,0 +1,231 @@
+"""Interpret the output of `compose config`, and write the file that overrides it.
+
+Docker Compose prints the long form of each setting. podman-compose prints most of them as the user
+has written them, so the short forms are read too.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import re
+from collections.abc import Iterator, Mapping
+from math import ceil
+from posixpath import basename, join, normpath
+from typing import Final
+
+from pcsx.services.compose.config import DOCKER, StackSettings
+from pcsx.services.compose.config_stack import PublishedPort, Stack, StackMount, StackService
+
+Section = Mapping[str, object]
+
+_SECONDS: Final = {"ms": 0.001, "s": 1, "m": 60, "h": 3600}
+_DEPLOY_POLICIES: Final = {"any": "always", "none": "no"}
+_SHORT_PORT: Final = re.compile(r"(?:\[?(.*?)\]?:)?([\d-]*):[\d-]+(?:/(\w+))?")
+
+
+class ComposeFile:
+    """The parsed *document* that Compose prints for the stack with these *settings*."""
+
+    def __init__(self, document: object, settings: StackSettings, default_project: str) -> None:
+        self._document = _section(document)
+        self._settings = settings
+        self._services = {
+            name: _section(definition)
+            for name, definition in _section(self._document.get("services")).items()
+        }
+        self._project = settings.project or _text(self._document.get("name")) or default_project
+
+    def read_stack(self) -> Stack:
+        """Return the stack, or raise `ValueError` with a message for the user."""
+        if not self._services:
+            raise ValueError("no service is enabled; check the file and its profiles")
+        if unknown := sorted(self._settings.images.keys() - self._services.keys()):
+            raise ValueError(f"images refers to the service {unknown[0]}, which the stack lacks")
+
+        services = tuple(self._read_service(name) for name in sorted(self._services))
+        return Stack(self._project, services, tuple(sorted(set(self._list_files()))))
+
+    def list_variables(self) -> list[tuple[str, str]]:
+        """Return the name and value of each variable, so that passwords can be masked."""
+        return [pair for service in self._services.values() for pair in _variables(service)]
+
+    def _read_service(self, name: str) -> StackService:
+        definition = self._services[name]
+        # The inherited volumes would be invisible here, so nobody would learn of their data.
+        if "extends" in definition:
+            raise ValueError(f"the service {name} uses extends, which podman-compose does not show")
+
+        deploy = _section(definition.get("deploy"))
+        deploy_policy = _section(deploy.get("restart_policy"))
+        restart = _text(definition.get("restart")).partition(":")[0]
+        if deploy_policy:
+            condition = _text(deploy_policy.get("condition")) or "any"
+            restart = _DEPLOY_POLICIES.get(condition, condition)
+
+        separator = "-" if self._settings.engine == DOCKER else "_"
+        image = _text(definition.get("image")) or f"{self._project}{separator}{name}"
+        behaviour = [
+            _variables(definition),
+            definition.get("command"),
+            definition.get("entrypoint"),
+        ]
+
+        return StackService(
+            name,
+            image=self._settings.images.get(name, image),
+            replicas=int(_text(definition.get("scale")) or _text(deploy.get("replicas")) or 1),
+            depth=self._measure_depth(name, frozenset()),
+            restart=restart or "no",
+            has_deploy_policy=bool(deploy_policy),
+            is_awaited=self._is_awaited(name),
+            is_built="build" in definition and name not in self._settings.images,
+            grace_s=_parse_seconds(_text(definition.get("stop_grace_period")) or "10s"),
+            uses_host_network=definition.get("network_mode") == "host",
+            ports=tuple(filter(None, map(_read_port, _entries(definition.get("ports"))))),
+            mounts=tuple(filter(None, map(self._read_mount, _entries(definition.get("volumes"))))),
+            digest=hashlib.sha256(json.dumps(behaviour).encode()).hexdigest(),
+        )
+
+    def _measure_depth(self, name: str, dependents: frozenset[str]) -> int:
+        dependencies = _section(self._services[name].get("depends_on")).keys() - dependents
+        depths = (
+            1 + self._measure_depth(dependency, dependents | {name})
+            for dependency in dependencies & self._services.keys()
+        )
+        return max(depths, default=0)
+
+    def _is_awaited(self, name: str) -> bool:
+        for definition in self._services.values():
+            dependency = _section(_section(definition.get("depends_on")).get(name))
+            if dependency.get("condition") == "service_completed_successfully":
+                return True
+        return False
+
+    def _read_mount(self, entry: object) -> StackMount | None:
+        mount = _expand_mount(entry) if isinstance(entry, str) else _section(entry)
+        source = _text(mount.get("source"))
+        target = normpath(_text(mount.get("target")))
+        is_writable = not mount.get("read_only")
+
+        if mount.get("type") == "bind":
+            return StackMount("bind", self._resolve(source), target, is_writable)
+        if mount.get("type") != "volume":
+            return None
+        if not source:
+            return StackMount("anonymous", "", target, is_writable)
+
+        volume = _section(_section(self._document.get("volumes")).get(source))
+        options = _section(volume.get("driver_opts"))
+        if "bind" in _text(options.get("o")):
+            return StackMount(
+                "bind", self._resolve(_text(options.get("device"))), target, is_writable
+            )
+        if options or _text(volume.get("driver")) not in ("", "local"):
+            return StackMount("remote", source, target, is_writable)
+
+        external = volume.get("external")
+        name = _text(volume.get("name")) or _text(_section(external).get("name"))
+        default_name = source if external else f"{self._project}_{source}"
+        return StackMount("volume", name or default_name, target, is_writable)
+
+    def _list_files(self) -> Iterator[str]:
+        for definition in self._services.values():
+            for entry in _entries(definition.get("env_file")):
+                if _section(entry).get("required", True):
+                    yield self._resolve(_text(entry) or _text(_section(entry).get("path")))
+
+        for kind in ("secrets", "configs"):
+            used = {
+                _text(entry) or _text(_section(entry).get("source"))
+                for definition in self._services.values()
+                for entry in _entries(definition.get(kind))
+            }
+            for name, entry in _section(self._document.get(kind)).items():
+                if name in used and (path := _text(_section(entry).get("file"))):
+                    yield self._resolve(path)
+
+    def _resolve(self, path: str) -> str:
+        return normpath(join(self._settings.directory, re.sub(r"^~(?=/|$)", "/root", path)))
+
+
+def default_project(settings: StackSettings, dotenv: str) -> str:
+    """Return podman-compose's name for a project whose file has none. It does not print that."""
+    names = re.findall(
+        r"""(?m)^\s*(?:export\s+)?COMPOSE_PROJECT_NAME\s*=\s*["']?([^\s"']+)""", dotenv
+    )
+    name = names[-1] if names else basename(settings.directory).lower()
+    return re.sub(r"[^-_a-z0-9]", "", name)
+
+
+def render_override(stack: Stack, settings: StackSettings, version: str) -> str:
+    """Return a Compose file that leaves restarts to the cluster. JSON is also valid YAML."""
+    services = {}
+    for service in stack.services:
+        override: dict[str, object] = {
+            # With a restart policy, the container would return when a fenced node boots.
+            "restart": "no",
+            # A pull during a failover could bring another version than the data was written by.
+            "pull_policy": "never",
+        }
+        if service.has_deploy_policy:
+            override["deploy"] = {"restart_policy": {"condition": "none", "max_attempts": 0}}
+        if service.name in settings.images:
+            override["image"] = service.image
+        services[service.name] = override
+
+    # podman-compose replaces the containers only if the text of the merged files has changed.
+    return json.dumps({"services": services, "x-pcsx-version": version})
+
+
+def _expand_mount(text: str) -> Section:
+    """Return the long form of `[SOURCE:]TARGET[:OPTIONS]`."""
+    source, _, rest = text.partition(":")
+    if not rest.startswith("/"):
+        return {"type": "volume", "target": source}
+
+    target, _, options = rest.partition(":")
+    return {
+        "type": "bind" if source.startswith(("/", ".", "~")) else "volume",
+        "source": source,
+        "target": target,
+        "read_only": "ro" in options.split(","),
+    }
+
+
+def _read_port(entry: object) -> PublishedPort | None:
+    """Return the port of *entry*; None if the engine chooses one at random."""
+    port = _section(entry)
+    if short := _SHORT_PORT.fullmatch(_text(entry)):
+        port = {"host_ip": short[1], "published": short[2], "protocol": short[3]}
+
+    numbers = [int(number) for number in re.findall(r"\d+", _text(port.get("published")))]
+    if not any(numbers):
+        return None
+    protocol = _text(port.get("protocol")) or "tcp"
+    return PublishedPort(_text(port.get("host_ip")), numbers[0], numbers[-1], protocol)
+
+
+def _variables(definition: Section) -> list[tuple[str, str]]:
+    variables = _section(definition.get("environment"))
+    return sorted((name, _text(value)) for name, value in variables.items())
+
+
+def _parse_seconds(text: str) -> int:
+    parts = re.findall(r"([\d.]+)([a-z]*)", text)
+    return ceil(sum(float(number) * _SECONDS.get(unit or "s", 0) for number, unit in parts))
+
+
+def _section(value: object) -> Section:
+    return value if isinstance(value, dict) else {}
+
+
+def _entries(value: object) -> list[object]:
+    if isinstance(value, list):
+        return value
+    return [value] if value else []
+
+
+def _text(value: object) -> str:
+    """Return a scalar as text. YAML reads a bare `no` as false, which counts as missing."""
+    return str(value) if isinstance(value, (str, int, float)) and value is not False else ""

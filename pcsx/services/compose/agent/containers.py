@@ -1,0 +1,218 @@
+"""Decide from the engine's description of a stack's containers whether the stack is working."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Sequence
+from datetime import datetime
+from typing import Final, NamedTuple, NotRequired, TypedDict
+
+from pcsx.services.compose.config_stack import StackService
+
+PROJECT_LABEL: Final = "com.docker.compose.project"
+ONE_SHOT_S: Final = 60
+"""A container that exits with 0 this soon has done its job, unless it is marked as a server."""
+EARLY_CRASH_S: Final = 10
+"""A container that fails this soon has probably not found a dependency that was still starting."""
+
+_STOPPED_STATES: Final = ("created", "configured", "initialized", "exited", "stopped", "dead")
+_SIGNAL_STATUS: Final = 128
+
+
+class _Health(TypedDict, total=False):
+    Status: str
+
+
+class _State(TypedDict):
+    Status: str
+    ExitCode: int
+    StartedAt: str
+    FinishedAt: str
+    Health: NotRequired[_Health | None]
+
+
+class _Config(TypedDict):
+    Labels: dict[str, str]
+    Env: NotRequired[list[str] | None]
+
+
+class _RestartPolicy(TypedDict, total=False):
+    Name: str
+
+
+class _HostConfig(TypedDict, total=False):
+    RestartPolicy: _RestartPolicy | None
+
+
+class _Mount(TypedDict, total=False):
+    Type: str
+    Name: str
+    Source: str
+    RW: bool
+
+
+class ContainerJson(TypedDict):
+    """An entry in the output of `container inspect`, which is alike in Docker and Podman."""
+
+    Id: str
+    Name: str
+    State: _State
+    Config: _Config
+    HostConfig: _HostConfig
+    Mounts: list[_Mount] | None
+
+
+class StackContainer(NamedTuple):
+    """A container of the stack."""
+
+    id: str
+    name: str
+    service: str
+    state: str
+    health: str = ""
+    exit_status: int = 0
+    lifetime_s: float = 0
+    """How long it ran, if it has exited."""
+    has_restart_policy: bool = False
+    is_one_off: bool = False
+    """Whether `compose run` has created it."""
+    written_paths: tuple[str, ...] = ()
+    written_volumes: tuple[str, ...] = ()
+    variables: tuple[tuple[str, str], ...] = ()
+
+    @classmethod
+    def parse(cls, entry: ContainerJson) -> StackContainer:
+        """Return the container that *entry* describes, or raise `ValueError`."""
+        state = entry["State"]
+        labels = entry["Config"]["Labels"]
+        policy = entry["HostConfig"].get("RestartPolicy") or {}
+        started = datetime.fromisoformat(state["StartedAt"])
+        finished = datetime.fromisoformat(state["FinishedAt"])
+        mounts = [mount for mount in entry["Mounts"] or () if mount.get("RW")]
+        variables = (text.partition("=") for text in entry["Config"].get("Env") or ())
+
+        return cls(
+            entry["Id"],
+            name=entry["Name"].removeprefix("/"),
+            service=labels.get("com.docker.compose.service", ""),
+            state=state["Status"],
+            health=(state.get("Health") or {}).get("Status", ""),
+            exit_status=state["ExitCode"],
+            lifetime_s=(finished - started).total_seconds(),
+            has_restart_policy=policy.get("Name", "") not in ("", "no"),
+            is_one_off=labels.get("com.docker.compose.oneoff") == "True",
+            written_paths=tuple(mount["Source"] for mount in mounts if mount["Type"] == "bind"),
+            written_volumes=tuple(mount["Name"] for mount in mounts if mount["Type"] == "volume"),
+            variables=tuple((name, value) for name, _, value in variables),
+        )
+
+    @property
+    def is_active(self) -> bool:
+        """Whether it may have processes. A state that we do not know is no proof of a stop."""
+        return self.state not in _STOPPED_STATES
+
+    @property
+    def has_exited(self) -> bool:
+        return self.state in ("exited", "stopped")
+
+    @property
+    def is_working(self) -> bool:
+        return self.state == "running" and self.health != "unhealthy"
+
+    def describe_failure(self) -> str:
+        """Return what is wrong with a container that is not working."""
+        if self.has_exited:
+            return f"the container {self.name} has exited with status {self.exit_status}"
+        if self.state == "running":
+            return f"the container {self.name} is unhealthy"
+        return f"the container {self.name} is not running (its state is {self.state})"
+
+
+class ContainerFailure(NamedTuple):
+    """Why a service is not working, and the *container* at fault unless that is missing."""
+
+    text: str
+    container: StackContainer | None = None
+    is_early_crash: bool = False
+    """Whether the file's restart policy was meant to bridge it."""
+
+
+def has_completed(container: StackContainer, service: StackService) -> bool:
+    """Return whether *container* has exited because its job is done.
+
+    A server also exits with 0 when somebody stops it, so the status alone proves nothing.
+    """
+    if not container.has_exited or container.exit_status != 0:
+        return False
+    if service.is_awaited:
+        return True
+
+    is_server = service.restart in ("always", "unless-stopped") or service.ports
+    return not is_server and container.lifetime_s < ONE_SHOT_S
+
+
+def list_completed(
+    services: Sequence[StackService], containers: Sequence[StackContainer]
+) -> set[str]:
+    """Return the names of the one-shot services that have done their job."""
+    return {
+        service.name
+        for service in services
+        if any(has_completed(container, service) for container in _select(containers, service))
+    }
+
+
+def find_failures(
+    services: Sequence[StackService],
+    containers: Sequence[StackContainer],
+    completed: Collection[str],
+) -> Iterator[ContainerFailure]:
+    """Yield the failure of each service. Those that have *completed* may have been pruned since."""
+    for service in services:
+        own = _select(containers, service)
+        failed = [
+            container
+            for container in own
+            if not (container.is_working or has_completed(container, service))
+        ]
+        if len(own) - len(failed) >= service.replicas:
+            continue
+
+        if failed:
+            # A stack of one service has no dependency to wait for.
+            is_early = len(services) > 1 and _is_early_crash(failed[0], service)
+            yield ContainerFailure(failed[0].describe_failure(), failed[0], is_early)
+        elif service.name not in completed:
+            yield ContainerFailure(f"a container of the service {service.name} is missing")
+
+    if not is_running(containers):
+        yield ContainerFailure("all containers have exited")
+
+
+def is_running(containers: Sequence[StackContainer]) -> bool:
+    """Return whether any part of the stack is running."""
+    return any(container.is_active and not container.is_one_off for container in containers)
+
+
+def group_for_stop(
+    services: Sequence[StackService], containers: Sequence[StackContainer]
+) -> list[list[StackContainer]]:
+    """Return the active containers in groups, so that each stops before its dependencies."""
+    depths = {service.name: service.depth for service in services}
+    groups: dict[int, list[StackContainer]] = {}
+    for container in containers:
+        if container.is_active:
+            groups.setdefault(depths.get(container.service, len(depths)), []).append(container)
+    return [groups[depth] for depth in sorted(groups, reverse=True)]
+
+
+def _select(containers: Sequence[StackContainer], service: StackService) -> list[StackContainer]:
+    return [
+        container
+        for container in containers
+        if container.service == service.name and not container.is_one_off
+    ]
+
+
+def _is_early_crash(container: StackContainer, service: StackService) -> bool:
+    has_crashed = container.has_exited and 0 < container.exit_status < _SIGNAL_STATUS
+    return has_crashed and service.restart != "no" and container.lifetime_s < EARLY_CRASH_S

@@ -1,0 +1,254 @@
+"""Call Docker or Podman, and their Compose, within a time limit."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import os
+import shutil
+import subprocess
+import tempfile
+import time
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import Final, NamedTuple, NotRequired, TypedDict, TypeVar
+
+from pcsx.services.compose.agent.compose_file import ComposeFile, default_project
+from pcsx.services.compose.agent.containers import PROJECT_LABEL, ContainerJson, StackContainer
+from pcsx.services.compose.agent.processes import kill_tree
+from pcsx.services.compose.config import DOCKER, StackSettings
+from pcsx.services.compose.config_stack import LocalImage, Stack, StackFault
+from pcsx.services.ocf.call import NOT_INSTALLED, ActionFailed
+from pcsx.text.typed_json import decode
+
+_T = TypeVar("_T")
+
+_YAML_TO_JSON: Final = (
+    "import json,sys,yaml; json.dump(yaml.safe_load(sys.stdin),sys.stdout,default=str)"
+)
+
+
+class EngineError(ActionFailed):
+    """The engine has refused a request, or has not answered it."""
+
+
+class CannotRun(ActionFailed):
+    """This node cannot run the stack, but another one might."""
+
+    def __init__(self, fault: StackFault) -> None:
+        super().__init__(fault.text, NOT_INSTALLED)
+        self.fault = fault
+
+
+class EngineOutput(NamedTuple):
+    status: int
+    out: str
+    err: str
+
+    @property
+    def error(self) -> str:
+        """The line that most likely says why the command has failed."""
+        lines = self.err.strip().splitlines() or [f"exit status {self.status}"]
+        errors = [line for line in lines if line.lower().startswith("error")]
+        return (errors[0] if errors else lines[-1]).strip()
+
+
+class EngineVolume(TypedDict):
+    """An entry in the output of `volume inspect`."""
+
+    Name: str
+    Driver: str
+    Mountpoint: str
+    Options: NotRequired[dict[str, str] | None]
+
+
+class _Layers(TypedDict, total=False):
+    Layers: list[str] | None
+
+
+class _ImageConfig(TypedDict, total=False):
+    Volumes: dict[str, dict[str, str]] | None
+    Env: list[str] | None
+    Cmd: list[str] | None
+    Entrypoint: list[str] | None
+
+
+class _ImageJson(TypedDict):
+    RootFS: _Layers
+    Config: _ImageConfig | None
+
+
+class Engine:
+    """The engine *name* on this node. No call outlasts *until_s*, a monotonic time."""
+
+    def __init__(self, name: str, until_s: float) -> None:
+        self.name = name
+        self.until_s = until_s
+
+    @property
+    def remaining_s(self) -> float:
+        return self.until_s - time.monotonic()
+
+    def limited_to(self, seconds: float) -> Engine:
+        """Return the same engine with an earlier deadline."""
+        return Engine(self.name, min(self.until_s, time.monotonic() + seconds))
+
+    def run(self, argv: Sequence[str], *, directory: str = "/", stdin: str = "") -> EngineOutput:
+        """Run any command, and return its result; raise `EngineError` if it does not finish."""
+        # Inherited variables would change the file's values, or select another machine's engine.
+        environment = {
+            "PATH": os.environ.get("PATH", os.defpath),
+            "HOME": "/root",
+            "PWD": directory,
+            "DOCKER_CONTEXT": "default",
+        }
+
+        # Podman leaves processes behind that would keep a pipe open.
+        with tempfile.TemporaryFile() as out, tempfile.TemporaryFile() as err:
+            try:
+                process = subprocess.Popen(
+                    argv,
+                    stdin=subprocess.PIPE,
+                    stdout=out,
+                    stderr=err,
+                    cwd=directory,
+                    env=environment,
+                )
+            except OSError as error:
+                raise EngineError(f"cannot run {argv[0]} ({error.strerror})") from None
+
+            try:
+                process.communicate(stdin.encode(), timeout=max(self.remaining_s, 0))
+            except subprocess.TimeoutExpired:
+                # A surviving Compose could start a container after the stop has been confirmed.
+                kill_tree(process.pid)
+                raise EngineError(f"{self.name} has not responded in time") from None
+
+            out.seek(0)
+            err.seek(0)
+            return EngineOutput(
+                process.returncode,
+                out.read().decode(errors="replace"),
+                err.read().decode(errors="replace"),
+            )
+
+    def attempt(self, *words: str) -> EngineOutput:
+        """Run a command of the engine, which may fail."""
+        return self.run([self.name, *words])
+
+    def call(self, *words: str) -> str:
+        """Return the output of a command of the engine, or raise `EngineError`."""
+        output = self.attempt(*words)
+        if output.status:
+            raise EngineError(f"{self.name} {words[0]} failed with {output.error}")
+        return output.out
+
+    def list_containers(self, project: str) -> list[StackContainer]:
+        """Return all containers of *project*, whoever has created them."""
+        label = f"label={PROJECT_LABEL}={project}"
+        ids = self.call("ps", "--all", "--quiet", "--no-trunc", "--filter", label).split()
+        if not ids:
+            return []
+
+        entries = self._decode(list[ContainerJson], self.call("container", "inspect", *ids))
+        return sorted(map(StackContainer.parse, entries), key=lambda container: container.name)
+
+    def list_volumes(self, names: Iterable[str]) -> dict[str, EngineVolume]:
+        """Return those of the volumes *names* that exist."""
+        wanted = set(names)
+        existing = wanted and wanted.intersection(self.call("volume", "ls", "--quiet").split())
+        if not existing:
+            return {}
+
+        volumes = self._decode(
+            list[EngineVolume], self.call("volume", "inspect", *sorted(existing))
+        )
+        return {volume["Name"]: volume for volume in volumes}
+
+    def list_images(self, names: Iterable[str]) -> dict[str, LocalImage]:
+        """Return those of the images *names* that this node has."""
+        wanted = sorted(set(names))
+        output = self.attempt("image", "inspect", "--", *wanted)
+        if output.status == 0:
+            images = map(_read_image, self._decode(list[_ImageJson], output.out))
+            return dict(zip(wanted, images, strict=True))
+
+        # The output does not say which name each entry is for.
+        if len(wanted) == 1:
+            return {}
+        return {name: image for only in wanted for name, image in self.list_images([only]).items()}
+
+    def read_stack(self, settings: StackSettings) -> tuple[Stack, list[tuple[str, str]]]:
+        """Return the stack and its variables as Compose reads them, or raise `CannotRun`."""
+        for path in filter(None, (*settings.files, settings.env_file)):
+            if not os.path.isfile(path):
+                raise CannotRun(StackFault("missing-file", f"the file {path} does not exist", path))
+
+        try:
+            document = json.loads(self._print_config(settings))
+            file = ComposeFile(document, settings, _find_default_project(settings))
+            return file.read_stack(), file.list_variables()
+        except ValueError as error:
+            raise CannotRun(StackFault("invalid", f"in {settings.files[0]}, {error}")) from None
+
+    def _print_config(self, settings: StackSettings) -> str:
+        program = shutil.which(settings.command[0])
+        if program is None:
+            raise self._not_installed()
+
+        options = ["--format", "json"] if self.name == DOCKER else []
+        output = self.run([*settings.command, "config", *options], directory=settings.directory)
+        if output.status and self.name == DOCKER and self.attempt("compose", "version").status:
+            raise self._not_installed()
+        if output.status:
+            # Its message can quote a line with a password, and anybody may read the status.
+            text = f"Compose rejects the file. To see why, run {settings.shell_line('config')}"
+            raise CannotRun(StackFault("invalid", text))
+        if self.name == DOCKER:
+            return output.out
+
+        # podman-compose prints only YAML, which its own interpreter can read.
+        with open(program, errors="replace") as script:
+            interpreter = script.readline().removeprefix("#!").split()
+        if not any("python" in word for word in interpreter):
+            interpreter = ["python3"]
+        converted = self.run([*interpreter, "-c", _YAML_TO_JSON], stdin=output.out)
+        if converted.status:
+            raise CannotRun(
+                StackFault("invalid", f"{interpreter[0]} cannot convert YAML with PyYAML")
+            )
+        return converted.out
+
+    def _not_installed(self) -> CannotRun:
+        if self.name == DOCKER:
+            fault = StackFault(
+                "not-installed", "Docker Compose 2 is not installed", "docker-compose"
+            )
+        else:
+            fault = StackFault("not-installed", "podman-compose is not installed", "podman-compose")
+        return CannotRun(fault)
+
+    def _decode(self, kind: type[_T], text: str) -> _T:
+        try:
+            return decode(kind, json.loads(text))
+        except ValueError:  # its message could quote a variable
+            raise EngineError(f"the output of {self.name} has an unknown format") from None
+
+
+def _read_image(entry: _ImageJson) -> LocalImage:
+    # Docker's two image stores give the same image different ids, so the content is compared.
+    config = entry["Config"] or {}
+    settings = [config.get("Env"), config.get("Cmd"), config.get("Entrypoint")]
+    content = [entry["RootFS"].get("Layers"), *(setting or [] for setting in settings)]
+    digest = hashlib.sha256(json.dumps(content).encode()).hexdigest()
+    return LocalImage(digest, tuple(sorted(map(os.path.normpath, config.get("Volumes") or ()))))
+
+
+def _find_default_project(settings: StackSettings) -> str:
+    dotenv = ""
+    with suppress(OSError):
+        dotenv = Path(settings.env_file or f"{settings.directory}/.env").read_text(errors="replace")
+
+    real_file = os.path.join(os.path.realpath(settings.directory), "file")
+    return default_project(settings._replace(files=(real_file,)), dotenv)

@@ -1,0 +1,107 @@
+"""Describe a stack and read its logs, for recipes, readiness checks and `pcsx logs`."""
+
+from __future__ import annotations
+
+import json
+import os
+import sys
+import time
+from contextlib import suppress
+from datetime import datetime
+from typing import Final
+
+from pcsx.services.compose.agent import volumes
+from pcsx.services.compose.agent.containers import StackContainer, is_running
+from pcsx.services.compose.agent.engine import CannotRun, Engine, EngineError
+from pcsx.services.compose.agent.masking import mask_secrets
+from pcsx.services.compose.config import StackSettings
+from pcsx.services.compose.config_stack import Stack, StackFault, StackInspection
+
+TIMEOUT_S: Final = 17
+"""It is below the limit of the caller, who could not say what has hung."""
+LINES_MAX: Final = 50
+"""How many lines of each container are returned."""
+_TOTAL_LINES_MAX: Final = 200
+_LINE_MAX: Final = 500
+_MEASURE_S: Final = 5
+
+
+def inspect_stack(engine: Engine, settings: StackSettings, *, measures: bool) -> StackInspection:
+    """Return the stack's state on this node, with the sizes of its volumes if it *measures*."""
+    stack = None
+    try:
+        stack, _ = engine.read_stack(settings)
+        containers = engine.list_containers(stack.project)
+        return StackInspection(
+            stack=stack,
+            images=engine.list_images(service.image for service in stack.services),
+            volume_bytes=_measure_volumes(engine, stack) if measures else {},
+            is_running=is_running(containers),
+            has_containers=bool(containers),
+            written_paths=_list_written_paths(engine, containers),
+        )
+    except CannotRun as error:
+        return StackInspection(error.fault)
+    except EngineError as error:
+        return StackInspection(StackFault("no-engine", str(error)), stack)
+
+
+def _measure_volumes(engine: Engine, stack: Stack) -> dict[str, int]:
+    until_s = time.monotonic() + _MEASURE_S
+    sizes = {}
+    for name, volume in engine.list_volumes(stack.volumes).items():
+        directory = volumes.locate(volume)
+        if os.path.isdir(directory) and os.listdir(directory):
+            sizes[name] = _measure(Engine(engine.name, until_s), directory)
+    return sizes
+
+
+def _measure(engine: Engine, directory: str) -> int:
+    """Return the size of *directory*, or that of its file system's data if counting takes long."""
+    with suppress(EngineError, IndexError):
+        return int(engine.run(["du", "--summarize", "--block-size=1", directory]).out.split()[0])
+
+    usage = os.statvfs(directory)
+    return (usage.f_blocks - usage.f_bfree) * usage.f_frsize
+
+
+def _list_written_paths(engine: Engine, containers: list[StackContainer]) -> tuple[str, ...]:
+    active = [container for container in containers if container.is_active]
+    names = (name for container in active for name in container.written_volumes)
+
+    paths = {path for container in active for path in container.written_paths}
+    paths.update(map(volumes.locate, engine.list_volumes(names).values()))
+    return tuple(sorted(filter(None, paths)))
+
+
+def read_logs(engine: Engine, project: str) -> list[str]:
+    """Return the last lines of all containers in the order of time, each with its container."""
+    entries = []
+    for container in engine.list_containers(project):
+        output = engine.attempt("logs", "--timestamps", f"--tail={LINES_MAX}", container.id)
+        for line in mask_secrets(f"{output.out}\n{output.err}", container.variables).splitlines():
+            stamp, _, text = line.partition(" ")
+            with suppress(ValueError):  # the engine's own messages have no time
+                entries.append((datetime.fromisoformat(stamp), container.name, text[:_LINE_MAX]))
+
+    entries.sort(key=lambda entry: entry[0])
+    return [
+        f"{moment.astimezone().isoformat(timespec='seconds')} {name}: {text}"
+        for moment, name, text in entries[-_TOTAL_LINES_MAX:]
+    ]
+
+
+def inspect(request: str) -> object:
+    """Answer a *request*: the stack's parameters as JSON, and a `query` of `logs` or `measure`."""
+    params = json.loads(request)
+    query = params.get("query")
+    try:
+        settings = StackSettings.parse(params)
+        engine = Engine(settings.engine, time.monotonic() + TIMEOUT_S)
+        if query == "logs":
+            return read_logs(engine, settings.project)
+    except (ValueError, EngineError) as error:
+        sys.exit(f"ocf-exit-reason:{error}")
+
+    # The daemon calls this in its own process, and expects what the agent `facts` would send.
+    return json.loads(json.dumps(inspect_stack(engine, settings, measures=query == "measure")))

@@ -1,0 +1,13 @@
+"""Hide the values of a container's secret variables in its output and in error messages."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from pcsx.text.redact import secrets_in, without_values
+
+
+def mask_secrets(text: str, variables: Iterable[tuple[str, str]]) -> str:
+    """Return *text* without the passwords, tokens and keys among the *variables*."""
+    secrets = [secret for name, value in variables for secret in secrets_in(name, value)]
+    return without_values(text.encode(), secrets).decode(errors="replace")

@@ -1,0 +1,107 @@
+"""What the cluster needs to know about a stack, and about its state on one node.
+
+A `StackInspection` is sent to recipes and readiness checks, so no field may hold the value of a
+variable, which can be a password.
+"""
+
+from __future__ import annotations
+
+from typing import Literal, NamedTuple
+
+MountKind = Literal["volume", "bind", "anonymous", "remote"]
+"""A *remote* volume has its own driver or options, as for NFS, and needs no mirror."""
+
+
+class StackMount(NamedTuple):
+    """A directory or file at *target* in a container."""
+
+    kind: MountKind
+    source: str
+    """The engine's name for a volume, the path of a bind mount, or else empty."""
+    target: str
+    is_writable: bool
+
+
+class PublishedPort(NamedTuple):
+    """A port of the node that leads to a container. An empty *address* stands for all."""
+
+    address: str
+    first: int
+    last: int
+    protocol: str
+
+
+class StackService(NamedTuple):
+    """One service of a Compose file."""
+
+    name: str
+    image: str
+    replicas: int = 1
+    depth: int = 0
+    """The length of its longest chain of dependencies. The deepest services stop first."""
+    restart: str = "no"
+    """The restart policy in the file, which the engine never gets."""
+    has_deploy_policy: bool = False
+    is_awaited: bool = False
+    """Whether another service waits for it to complete."""
+    is_built: bool = False
+    grace_s: int = 10
+    uses_host_network: bool = False
+    ports: tuple[PublishedPort, ...] = ()
+    mounts: tuple[StackMount, ...] = ()
+    digest: str = ""
+    """A digest of its variables and its command."""
+
+
+class Stack(NamedTuple):
+    """The services that the selected profiles enable, and the other *files* that they read."""
+
+    project: str
+    services: tuple[StackService, ...]
+    files: tuple[str, ...]
+
+    @property
+    def volumes(self) -> list[str]:
+        """The engine's names for the named volumes."""
+        mounts = (mount for service in self.services for mount in service.mounts)
+        return sorted({mount.source for mount in mounts if mount.kind == "volume"})
+
+    @property
+    def stop_s(self) -> int:
+        """The longest time that the containers may take to stop, in the order of dependencies."""
+        by_depth: dict[int, int] = {}
+        for service in self.services:
+            by_depth[service.depth] = max(by_depth.get(service.depth, 0), service.grace_s)
+        return sum(by_depth.values())
+
+
+class LocalImage(NamedTuple):
+    """A local image. Its *digest* is equal on all nodes that have the same image."""
+
+    digest: str
+    volumes: tuple[str, ...]
+    """The paths for which it creates anonymous volumes."""
+
+
+class StackFault(NamedTuple):
+    """Why a node cannot run the stack."""
+
+    kind: Literal["not-installed", "missing-file", "invalid", "no-engine"]
+    text: str
+    subject: str = ""
+    """The package or the file that is missing."""
+
+
+class StackInspection(NamedTuple):
+    """A stack as one node sees it. After a *fault*, the other fields may be incomplete."""
+
+    fault: StackFault | None = None
+    stack: Stack | None = None
+    images: dict[str, LocalImage] = {}
+    """Those of its images that the node has."""
+    volume_bytes: dict[str, int] = {}
+    """The size of each named volume that has files in the engine's own storage."""
+    is_running: bool = False
+    has_containers: bool = False
+    written_paths: tuple[str, ...] = ()
+    """The node's directories and files that the running containers can write."""

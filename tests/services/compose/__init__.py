@@ -1,0 +1,1 @@
+"""Tests of Compose stacks, and of commands that start containers."""

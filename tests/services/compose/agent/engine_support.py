@@ -1,0 +1,226 @@
+"""A stand-in for Docker's command line and for the kernel's process table."""
+
+from __future__ import annotations
+
+import json
+import shutil
+import subprocess
+from itertools import count
+from pathlib import Path
+
+import pytest
+
+from pcsx.services.compose.agent import actions, processes
+from pcsx.services.compose.agent.engine import Engine, EngineError, EngineOutput
+
+SHOP = {
+    "name": "shop",
+    "services": {
+        "web": {
+            "image": "web:1",
+            "restart": "always",
+            "ports": [{"target": 80, "published": "80", "protocol": "tcp"}],
+            "depends_on": {"db": {"condition": "service_started"}},
+        },
+        "db": {
+            "image": "db:1",
+            "restart": "unless-stopped",
+            "environment": {"DB_PASSWORD": "hunter22"},
+            "volumes": [{"type": "volume", "source": "orders", "target": "/data"}],
+        },
+    },
+    "volumes": {"orders": {"name": "shop_orders"}},
+}
+
+
+class FakeDocker:
+    """Keeps containers and volumes in memory, and has a clock that only sleeping advances."""
+
+    def __init__(self, root: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+        self.root = root
+        self.config = json.loads(json.dumps(SHOP))
+        self.images = {"web:1", "db:1"}
+        self.containers = {}
+        self.volumes = {}
+        self.stopped = []
+        """The services, in the order in which they were stopped."""
+        self.crashes = {}
+        """How many more times each service exits right after its start."""
+        self.unkillable = set()
+        self.is_answering = True
+        self.can_update = True
+        self.now_s = 1000.0
+        self.params = {"file": str(root / "compose.yaml"), "project": "shop"}
+        self._numbers = count(1)
+        self._monkeypatch = monkeypatch
+
+        (root / "compose.yaml").touch()
+        (root / "proc").mkdir()
+        (root / "daemon.json").write_text(json.dumps({"data-root": str(root)}))
+        monkeypatch.setenv("PCSX_RUN_DIR", str(root / "run"))
+        monkeypatch.setenv("PCSX_NODE", "n1")
+        monkeypatch.setattr(Engine, "run", self._run)
+        monkeypatch.setattr("shutil.which", lambda name: name)
+        monkeypatch.setattr("time.monotonic", lambda: self.now_s)
+        monkeypatch.setattr("time.sleep", self._sleep)
+        monkeypatch.setattr(processes, "PROC", root / "proc")
+        monkeypatch.setattr(processes, "DAEMON_SETTINGS", root / "daemon.json")
+        monkeypatch.setattr(processes, "send_signal", self._signal)
+
+    def act(self, action):
+        """Call the agent, and return its exit status."""
+        meta = {"CRM_meta_interval": "10000" if action == "monitor" else "0"}
+        for name, value in (self.params | meta).items():
+            self._monkeypatch.setenv(f"OCF_RESKEY_{name}", value)
+        return actions.main("monitor" if action == "probe" else action)
+
+    def up(self, override=None):
+        """Create the containers anew. Without an *override*, that is a start by hand."""
+        self.containers = {}
+        for volume in self.config["volumes"].values():
+            if volume["name"] not in self.volumes:
+                self.add_volume(volume["name"])
+
+        for name, service in self.config["services"].items():
+            policy = (service | (override or {}).get(name, {})).get("restart", "no")
+            self.containers[name] = {
+                "Id": f"{next(self._numbers):064x}",
+                "Name": f"/shop-{name}-1",
+                "Config": {
+                    "Labels": {"com.docker.compose.service": name},
+                    "Env": [
+                        f"{key}={text}" for key, text in service.get("environment", {}).items()
+                    ],
+                },
+                "HostConfig": {"RestartPolicy": {"Name": policy}},
+                "Mounts": [],
+            }
+            self._start(name)
+
+    def set_state(self, name, status, exit_status=0, lifetime_s=3000, health=""):
+        self.containers[name]["State"] = {
+            "Status": status,
+            "ExitCode": exit_status,
+            "StartedAt": "2027-01-04T10:00:00.123456789Z",
+            "FinishedAt": f"2027-01-04T10:{lifetime_s // 60:02}:{lifetime_s % 60:02}.2Z",
+            "Health": {"Status": health},
+        }
+
+    def add_volume(self, name, options=None):
+        directory = self.root / "volumes" / name / "_data"
+        directory.mkdir(parents=True, exist_ok=True)
+        self.volumes[name] = {
+            "Name": name,
+            "Driver": "local",
+            "Mountpoint": str(directory),
+            "Options": options,
+        }
+        return directory
+
+    def add_process(self, pid, name, project=None):
+        """Add a process, in a container of *project* if given. Docker has lost track of `?`."""
+        id = f"{pid:064x}"
+        scope = f"docker-{id}.scope" if project else f"{name}.service"
+        directory = self.root / "proc" / str(pid)
+        directory.mkdir()
+        (directory / "comm").write_text(f"{name}\n")
+        (directory / "status").write_text(f"Name:\t{name}\nState:\tS\nThreads:\t1\n")
+        (directory / "cgroup").write_text(f"0::/system.slice/{scope}\n")
+
+        if project and project != "?":
+            config = self.root / "containers" / id / "config.v2.json"
+            config.parent.mkdir(parents=True)
+            labels = {"com.docker.compose.project": project}
+            config.write_text(json.dumps({"Config": {"Labels": labels}}))
+
+    @property
+    def pids(self):
+        return sorted(int(path.name) for path in (self.root / "proc").iterdir())
+
+    @property
+    def running(self):
+        states = {name: entry["State"]["Status"] for name, entry in self.containers.items()}
+        return sorted(name for name, state in states.items() if state == "running")
+
+    @property
+    def policies(self):
+        return {entry["HostConfig"]["RestartPolicy"]["Name"] for entry in self.containers.values()}
+
+    def _sleep(self, seconds):
+        self.now_s += seconds
+
+    def _signal(self, pids, number):
+        if number == 9:
+            for pid in pids:
+                shutil.rmtree(self.root / "proc" / str(pid))
+
+    def _start(self, name):
+        if self.crashes.get(name):
+            self.crashes[name] -= 1
+            self.set_state(name, "exited", 1, lifetime_s=1)
+        else:
+            self.set_state(name, "running")
+
+    def _run(self, argv, **_):
+        if argv[0] != "docker":
+            result = subprocess.run(argv, capture_output=True, text=True, check=False)
+            return EngineOutput(result.returncode, result.stdout, result.stderr)
+        if "config" in argv:
+            return EngineOutput(
+                0 if self.config else 1, json.dumps(self.config), "line 3: hunter22"
+            )
+        if not self.is_answering:
+            raise EngineError("docker has not responded in time")
+
+        answer = self._answer(list(argv[1:]))
+        return EngineOutput(int(answer is None), answer or "", "")
+
+    def _answer(self, words):
+        """Return the output of a command; None if it fails."""
+        names = [name for name, entry in self.containers.items() if entry["Id"] in words]
+        match words:
+            case ["compose", *_, override, "up", "-d", _, _]:
+                self.up(json.loads(Path(override).read_text())["services"])
+            case ["ps", *_]:
+                return "\n".join(entry["Id"] for entry in self.containers.values())
+            case ["container", "inspect", *_]:
+                return json.dumps([self.containers[name] for name in names])
+            case ["image", "inspect", "--", *images]:
+                entries = [{"RootFS": {"Layers": [image]}, "Config": {}} for image in images]
+                return json.dumps(entries) if self.images.issuperset(images) else None
+            case ["update", *_] if not self.can_update:
+                return None
+            case ["logs", *_]:
+                return "cannot log in with hunter22\n"
+            case ["volume", verb, *arguments]:
+                return self._answer_volume(verb, arguments)
+            case [verb, *_]:
+                for name in names:
+                    self._change(verb, name)
+        return ""
+
+    def _change(self, verb, name):
+        if verb == "update":
+            self.containers[name]["HostConfig"]["RestartPolicy"]["Name"] = "no"
+        elif verb == "start":
+            self._start(name)
+        elif verb == "rm":
+            del self.containers[name]
+        elif name not in self.unkillable:
+            self.stopped.append(name)
+            self.set_state(name, "exited")
+
+    def _answer_volume(self, verb, arguments):
+        if verb == "create":
+            options = [word[6:].partition("=")[::2] for word in arguments if word[:6] == "--opt="]
+            self.add_volume(arguments[-1], dict(options))
+        elif verb == "rm":
+            shutil.rmtree(Path(self.volumes.pop(arguments[0])["Mountpoint"]).parent)
+        elif verb == "inspect":
+            return json.dumps([self.volumes[name] for name in arguments])
+        return "\n".join(self.volumes)
+
+
+@pytest.fixture
+def docker(tmp_path, monkeypatch):
+    return FakeDocker(tmp_path, monkeypatch)

@@ -1,0 +1,132 @@
+"""Starts, monitors and probes of a stack."""
+
+from __future__ import annotations
+
+import pytest
+
+from pcsx.services.ocf.call import FAILED, NOT_INSTALLED, NOT_RUNNING, OK
+
+MIGRATE = {"image": "db:1"}
+
+
+def test_containers_are_created_without_restart_policy(docker):
+    docker.can_update = False
+    assert docker.act("start") == OK
+    assert (docker.running, docker.policies) == (["db", "web"], {"no"})
+    assert docker.act("monitor") == OK
+
+
+def test_missing_image_is_a_fault_of_the_node(docker, capsys):
+    docker.images.remove("db:1")
+    assert docker.act("start") == NOT_INSTALLED
+    assert "db:1 is missing" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(
+    "state",
+    [
+        {"status": "exited", "exit_status": 137, "lifetime_s": 1},
+        {"status": "exited", "exit_status": 0, "lifetime_s": 1},
+        {"status": "exited", "exit_status": 1},
+        {"status": "running", "health": "unhealthy"},
+        {"status": "paused"},
+    ],
+)
+def test_dead_or_unhealthy_container_fails_the_monitor(docker, capsys, state):
+    docker.act("start")
+    docker.set_state("db", **state)
+    assert docker.act("monitor") == FAILED
+
+    errors = capsys.readouterr().err
+    assert "shop-db-1" in errors
+    assert "db: cannot log in with ********" in errors
+
+
+def test_removed_container_fails_the_monitor(docker):
+    docker.act("start")
+    del docker.containers["db"]
+    assert docker.act("monitor") == FAILED
+
+
+@pytest.mark.parametrize(
+    ("is_awaited", "exit_status", "lifetime_s", "result"),
+    [(True, 0, 900, OK), (False, 0, 5, OK), (False, 0, 900, FAILED), (True, 1, 5, FAILED)],
+)
+def test_one_shot_container_may_exit(docker, is_awaited, exit_status, lifetime_s, result):
+    docker.config["services"]["migrate"] = MIGRATE
+    if is_awaited:
+        condition = {"condition": "service_completed_successfully"}
+        docker.config["services"]["web"]["depends_on"]["migrate"] = condition
+    docker.act("start")
+
+    docker.set_state("migrate", "exited", exit_status, lifetime_s)
+    assert docker.act("monitor") == result
+
+    del docker.containers["migrate"]  # as `docker container prune` does
+    assert docker.act("monitor") == result
+
+
+def test_container_that_crashes_until_its_database_is_ready_is_started_again(docker):
+    docker.crashes["web"] = 3
+    assert docker.act("start") == OK
+
+    docker.set_state("web", "exited", 1, lifetime_s=2)
+    assert docker.act("monitor") == OK
+    assert docker.running == ["db", "web"]
+
+    docker.now_s += 100
+    docker.set_state("web", "exited", 1, lifetime_s=2)
+    assert docker.act("monitor") == FAILED
+
+
+def test_container_that_always_crashes_fails_the_start(docker):
+    docker.crashes["web"] = 1000
+    assert docker.act("start") == FAILED
+
+
+def test_only_a_new_version_is_watched_before_the_start_ends(docker):
+    began_s = docker.now_s
+    assert [docker.act(action) for action in ("start", "stop", "start", "stop")] == [OK] * 4
+    assert docker.now_s == began_s
+
+    docker.images.add("web:2")
+    docker.params["images"] = "web=web:2"
+    assert docker.act("start") == OK
+    assert docker.now_s >= began_s + 5
+
+
+def test_broken_file_fails_only_a_start_and_is_not_quoted(docker, capsys):
+    docker.act("start")
+    docker.config = None
+    assert [docker.act(action) for action in ("monitor", "stop", "probe")] == [OK, OK, NOT_RUNNING]
+    assert docker.act("start") == NOT_INSTALLED
+
+    errors = capsys.readouterr().err
+    assert "compose.yaml config" in errors
+    assert "hunter22" not in errors
+
+
+def test_probe_reports_any_part_of_a_stray_copy_and_removes_its_policies(docker):
+    assert docker.act("probe") == NOT_RUNNING
+    docker.up()
+    docker.set_state("web", "exited", 1)
+    assert docker.act("probe") == OK
+    assert docker.policies == {"no"}
+
+
+@pytest.mark.parametrize(("can_update", "result"), [(True, OK), (False, FAILED)])
+def test_containers_recreated_by_hand_lose_their_policies(docker, can_update, result):
+    docker.act("start")
+    docker.up()
+    docker.can_update = can_update
+    assert docker.act("monitor") == result
+    assert (docker.policies == {"no"}) == can_update
+
+
+@pytest.mark.parametrize(
+    ("project", "result"), [("shop", OK), ("blog", NOT_RUNNING), ("?", FAILED)]
+)
+def test_probe_asks_the_kernel_if_the_engine_is_silent(docker, project, result):
+    docker.is_answering = False
+    docker.add_process(7, "redis", project)
+    assert docker.act("probe") == result
