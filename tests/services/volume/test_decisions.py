@@ -283,3 +283,152 @@ def test_records_and_reports_survive_their_text():
 )
 def test_a_damaged_record_is_no_record(text):
     assert parse_record(text) is None
+
+
+@pytest.mark.parametrize("revision", [7, 8])
+def test_each_change_makes_the_next_revision(revision):
+    record = ALONE._replace(revision=revision, lost_since=900)
+    view = view_of("n1", record, PRIMARY)
+
+    successors = (
+        decisions.claimed(view),
+        decisions.without_peer(view),
+        decisions.observed(view, 1000),
+        decisions.with_standby(view, VolumeCopy("n3", "cc")),
+        decisions.with_directory(view, "/etc/shop"),
+    )
+
+    assert {successor.revision for successor in successors} == {revision + 1}
+    assert [successor.lost_since for successor in successors] == [0, 900, 0, 0, 900]
+
+
+def test_a_standby_may_go_on_alone_if_it_is_current_and_a_primary_if_it_has_caught_up():
+    behind = MIRRORED._replace(current=frozenset({"n2"}))
+
+    assert decisions.without_peer(view_of("n2", MIRRORED)).current == {"n2"}
+    assert decisions.without_peer(view_of("n1", behind, LONE_PRIMARY)).current == {"n1"}
+    assert decisions.without_peer(view_of("n1", behind)) is None
+
+
+def test_the_primary_has_the_highest_score():
+    primary_score = decisions.primary_score(view_of("n1", MIRRORED, PRIMARY))
+
+    assert primary_score > decisions.promotion_score(view_of("n2", MIRRORED, CONNECTED))
+
+
+def test_drbd_is_overruled_only_for_an_outdated_copy_that_is_the_last_one():
+    last = decisions.created("n1", "aa")
+    forced = {disk for disk in DiskState if decisions.needs_force(last, MirrorState(disk=disk))}
+
+    assert forced == {DiskState.OUTDATED}
+    assert not decisions.needs_force(ALONE, MirrorState(disk=DiskState.OUTDATED))
+
+
+def test_a_spare_cannot_accept_a_loss():
+    view = view_of("n3", ALONE, request=loss_request(ALONE))
+
+    assert decisions.plan_promotion(view) is PromotionObstacle.SPARE
+
+
+def test_a_loss_can_be_accepted_without_a_record():
+    view = view_of("n2", None, request=loss_request(None))
+
+    assert decisions.plan_promotion(view) is PromotionPlan.ACCEPT_LOSS
+    assert decisions.with_loss_accepted(view).current == {"n2"}
+
+
+def test_of_two_saved_records_with_the_same_revision_the_stricter_one_is_recovered():
+    rival = ALONE._replace(revision=MIRRORED.revision)
+    reports = {"n1": NodeReport(saved=rival), "n2": NodeReport(saved=MIRRORED)}
+
+    assert decisions.recover_record(reports) == rival
+
+
+def test_copies_of_different_origins_recover_no_record():
+    other = ALONE._replace(origin="zz")
+    reports = {"n1": NodeReport(saved=other), "n2": NodeReport(saved=MIRRORED)}
+
+    assert decisions.recover_record(reports) is None
+
+
+@pytest.mark.parametrize("origin", ["00", "zz"])
+def test_the_revisions_of_another_origin_do_not_count(origin):
+    saved = ALONE._replace(origin=origin)
+
+    assert not view_of("n2", MIRRORED, saved=saved).is_record_behind
+
+
+def test_a_primary_puts_back_no_record_if_another_node_has_seen_a_newer_one():
+    view = view_of("n1", None, PRIMARY, reports={"n2": NodeReport(saved=ALONE)})
+
+    assert decisions.restored(view) is None
+
+
+@pytest.mark.parametrize(("token", "chosen"), [("bb", "n2"), ("b0", ""), ("bz", "")])
+def test_the_standby_can_ask_for_its_copy_to_be_rebuilt(token, chosen):
+    report = NodeReport(token=token, is_ready=True, wants_copy=True)
+    view = view_of("n1", parse_record(ALONE.text()), LONE_PRIMARY, reports={"n2": report})
+
+    assert decisions.choose_standby(view, NODES, 1000) == chosen
+
+
+@pytest.mark.parametrize(
+    "view",
+    [
+        view_of("n1", None, CONNECTED),
+        view_of("n2", None, PRIMARY),
+        view_of("n1", None, PRIMARY, saved=MIRRORED._replace(primary="n2")),
+    ],
+)
+def test_only_the_last_primary_puts_a_record_back(view):
+    assert not decisions.has_claim(view)
+    assert decisions.restored(view) is None
+
+
+def test_only_a_new_record_that_lists_the_copy_is_saved():
+    assert decisions.should_save(view_of("n2", ALONE))
+    assert not decisions.should_save(view_of("n2", parse_record(MIRRORED.text())))
+    assert not decisions.should_save(view_of("n3", ALONE))
+    assert not decisions.should_save(view_of("n2", None))
+
+
+def test_a_request_for_a_later_revision_accepts_no_loss():
+    view = view_of("n2", ALONE, request=loss_request(ALONE._replace(revision=9)))
+
+    assert decisions.plan_promotion(view) is PromotionObstacle.STALE
+
+
+@pytest.mark.parametrize("revision", [7, 8])
+def test_accepting_a_loss_outranks_every_saved_record(revision):
+    reports = {"n1": NodeReport(saved=ALONE._replace(revision=revision))}
+    record = decisions.with_loss_accepted(view_of("n2", ALONE, reports=reports))
+
+    assert (record.revision, record.lost_since) == (revision + 1, 0)
+
+
+@pytest.mark.parametrize(("lost_since", "chosen"), [(0, ""), (1, "n0"), (900, "n0")])
+def test_a_spare_replaces_only_a_standby_that_is_recorded_as_lost(lost_since, chosen):
+    record = ALONE._replace(lost_since=lost_since)
+    view = view_of("n1", record, LONE_PRIMARY, reports={"n0": READY})
+
+    assert decisions.choose_standby(view, NODES, 1000) == chosen
+
+
+def test_no_copy_is_created_from_an_old_record_nor_on_a_spare():
+    reports = {"n1": CURRENT}
+    newer = ALONE._replace(revision=9)
+    views = (
+        view_of("n2", ALONE, local=LocalCopy("cc", newer), reports=reports),
+        view_of("n3", ALONE, reports=reports),
+        view_of("n3", None, reports=reports),
+    )
+
+    assert {decisions.plan_copy(view) for view in views} == {CopyAction.NONE}
+
+
+def test_a_new_directory_waits_for_a_source_that_sorts_later():
+    settings = SETTINGS._replace(source="n2", directories=("/etc/shop",))
+
+    assert decisions.plan_promotion(view_of("n1", MIRRORED, settings=settings)) is (
+        PromotionObstacle.NOT_SOURCE
+    )
