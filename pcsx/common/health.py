@@ -23,6 +23,8 @@ from pcsx.text.released_texts import HEALTH_PHRASES, health_conditions
 HealthSeverity = Literal["", "warning", "critical"]
 STABLE_S: Final = 5.0
 """How long a service must stay up after its start before it counts as working, in seconds."""
+OFFSET_PREFIX: Final = "pcsx-offset-"
+"""The private attribute with what a primary has written, or a following replica has applied."""
 _SEVERITIES: Final[tuple[HealthSeverity, ...]] = ("", "warning", "critical")
 
 
@@ -180,3 +182,16 @@ def critical(*texts: str) -> AgentHealth:
 def checksum_of(line: str) -> int:
     """Return the checksum that ties fields to their *line*."""
     return zlib.crc32(line.encode(errors="replace"))
+
+
+def format_offset(offset: int, *, is_primary: bool) -> str:
+    """Return the value of an `OFFSET_PREFIX` attribute."""
+    return f"{'written' if is_primary else 'applied'} {offset}"
+
+
+def parse_offset(text: str, *, is_primary: bool) -> int | None:
+    """Return the offset in such a value; None if there is none, or it is from the other role."""
+    digits = text.rpartition(" ")[2]
+    if not (digits.isascii() and digits.isdigit() and len(digits) <= 20):
+        return None
+    return int(digits) if text == format_offset(int(digits), is_primary=is_primary) else None

@@ -27,3 +27,9 @@ HETZNER_CLOUD: Final = 7
 
 VOLUMES: Final = 7
 """From this level on, all nodes have the agent `ocf:pcsx:volume`, and protect its records."""
+
+MOVED_ADDRESSES: Final = 7
+"""From this level on, all nodes have the agents that move an address through an API."""
+
+READABLE_REPLICAS: Final = 7
+"""From this level on, all nodes judge whether their replica is current enough to serve reads."""

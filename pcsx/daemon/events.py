@@ -170,6 +170,11 @@ class DiskHasRoom:
 
 
 @dataclass(frozen=True, slots=True)
+class AddressRemoved:
+    """An address has been removed from a network interface of this machine."""
+
+
+@dataclass(frozen=True, slots=True)
 class CarrierChanged:
     """A network interface of this machine has lost or regained its carrier."""
 
@@ -365,6 +370,7 @@ Event = (
     | StartsChecked
     | DiskChecked
     | DiskHasRoom
+    | AddressRemoved
     | CarrierChanged
     | PacemakerChecked
     | PlanTried

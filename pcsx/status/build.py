@@ -68,6 +68,7 @@ from pcsx.status.model import (
 )
 from pcsx.status.pacemaker_problems import find_ignored_resources
 from pcsx.status.problems import problems
+from pcsx.status.readers import add_readers
 from pcsx.status.recovery import outcome_of_failure
 from pcsx.status.service_details import describe_services
 from pcsx.status.services import add_service_health, promotion_wait
@@ -202,6 +203,7 @@ def _promotion_waits(
 def _add_resource_health(status: Status, work: WorkingSet, live: DaemonFacts | None) -> None:
     """Add what the services and their agents report to the resources in *status*."""
     add_service_health(leaves(status["resources"]), work)
+    add_readers(leaves(status["resources"]), work)
 
     unmonitored = {
         node["name"]

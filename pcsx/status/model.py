@@ -285,6 +285,8 @@ class PrimitiveNotes(TypedDict, total=False):
     health_severity: ProblemSeverity
     replica: ReplicaState
     """What an instance of a replicated service reports, unless it has failed or is changing."""
+    serves_reads: bool
+    """Whether it is a replica within its lag limit, if its database has such a limit."""
 
 
 @final

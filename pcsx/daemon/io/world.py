@@ -32,7 +32,7 @@ from pcsx.cib.state.status import Situation
 from pcsx.daemon import effects as out
 from pcsx.daemon import events
 from pcsx.daemon.io import faults, journal, late_address, remote, started, states
-from pcsx.daemon.io.carrier_watch import watch_carriers
+from pcsx.daemon.io.carrier_watch import watch_addresses, watch_carriers
 from pcsx.daemon.io.children import Children, boottime_ms
 from pcsx.daemon.io.containers import PLACE, ContainerPipes
 from pcsx.daemon.io.direct import DirectSockets
@@ -269,6 +269,7 @@ class World:
                 await self._watch_for_pacemaker(node)
                 if isinstance(node, Brain):
                     self._spawn_task(watch_carriers(self.feed))
+                    self._spawn_task(watch_addresses(self.feed))
 
                 await self._loop(node)
                 planning.cancel()

@@ -81,6 +81,7 @@ from pcsx.daemon.readiness.forecasts import Forecasts
 from pcsx.daemon.readiness.local_faults import LocalFaults
 from pcsx.daemon.readiness.new_checks import NewChecks
 from pcsx.daemon.readiness.reach_probes import ReachProbes
+from pcsx.daemon.readiness.readable_replicas import ReadableReplicas
 from pcsx.daemon.readiness.readiness_checks import ReadinessChecks
 from pcsx.daemon.readiness.readiness_events import ReadinessEvents
 from pcsx.daemon.readiness.readiness_facts import readiness_facts
@@ -294,7 +295,7 @@ class MemberComponents:
         self._add_history_parts(job_ids)
         add(NodeReports(writer, takeover, self.alert_events, member_port, self._in_transition))
         add(self.ticket_keeper)  # it reads the attributes that `NodeReports` has stored
-        add(KeptCopies(state, local, job_ids))
+        self.kept_copies = add(KeptCopies(state, local, job_ids))
         self.isolation = add(Isolation(state, local, member_port))
         self.pacemaker_guard = add(PacemakerGuard(writer, own_report, member_port))
 
@@ -306,6 +307,7 @@ class MemberComponents:
         self._observers = add(ServiceObservers(state, local, own_report, member_port, job_ids))
         add(SuspendedStorage(state, local, own_report))
         add(WriteProbes(state, local, own_report, member_port, job_ids))
+        add(ReadableReplicas(state, local, own_report))
         self.copy_search = add(CopySearch(state, controller, member_port, job_ids))
         self.shared_waits = add(SharedWaits(own_report, partial(own_waits, state, controller)))
         self.local_faults = LocalFaults(state, ring, own_report)

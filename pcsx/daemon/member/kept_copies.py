@@ -1,7 +1,8 @@
 """Wins the clients back for the duplicable services that keep running here after a split.
 
 Another node's copy has announced the same address, or has pointed a route at itself. Once that copy
-has stopped, this node announces its virtual IPs again, and runs the services' monitors at once.
+has stopped, this node announces its virtual IPs again, and runs the services' monitors at once. It
+also has a virtual IP restored that another program has removed.
 """
 
 from __future__ import annotations
@@ -46,6 +47,12 @@ class KeptCopies(MemberPart):
         return dict.fromkeys(
             (OperationFinished, HistoryDeleted), lambda _sender, _, now: self._announce_due(now)
         )
+
+    def check_virtual_ips(self, now: Now) -> None:
+        """Monitor the virtual IPs now. That restores a removed one before a health check fails."""
+        executor = self._local.executor
+        ids = [id for id, order in executor.active.items() if order.agent == ANNOUNCING_AGENT]
+        executor.hurry_monitors(ids, now, only_asks=False)
 
     def _on_view(self, regular: port.Regular, _now: Now) -> list[Effect]:
         if regular.joined:

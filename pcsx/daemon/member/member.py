@@ -222,6 +222,9 @@ class Member(MemberComponents):
                 return self.pacemaker_guard.report(now, is_running=is_running)
             case events.DiskChecked(fault):
                 return self.local_faults.record_disk_state(fault, now)
+            case events.AddressRemoved():
+                self.kept_copies.check_virtual_ips(now)
+                return []
             case events.CarrierChanged(connected):
                 self.isolation.record_carriers(connected)
                 return self.readiness_checks.check_soon(now)

@@ -12,7 +12,7 @@ from pcsx.services.job.parts import JobPlacement, ScheduledJob
 from pcsx.services.recipes.common_parts import ClientCheck
 from pcsx.services.recipes.recipe import Recipe
 from pcsx.services.recipes.template import Values, service_values
-from pcsx.services.virtual_ip.parts import OptionalAddress
+from pcsx.services.virtual_ip.parts import ADDRESS_VALUES, OptionalAddress
 from pcsx.services.volume.parts import DATA_VALUES, MirroredData
 
 _VALUES: Final = f"""command=: the program and its arguments; it must stay in the foreground
@@ -26,9 +26,8 @@ _VALUES: Final = f"""command=: the program and its arguments; it must stay in th
     drain_timeout=: how long a move waits for a job's run; defaults to {DRAIN_TIMEOUT}
     with=: the service on whose node a job runs
 {COMPOSE_VALUES}
-    ip=: a virtual IP that moves with the program
-    prefix=: the prefix length of the network, such as 24
-    nic=: the interface for the virtual IP
+    ip=: virtual IPs that move with the program, separated by commas
+    {ADDRESS_VALUES}
     port=: the port to check, such as 8080 or 51820/udp
     url=: the URL to check, or only its path, such as /health
 {DATA_VALUES}

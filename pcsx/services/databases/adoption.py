@@ -286,9 +286,10 @@ class DatabaseAdoption:
         self._values = values
         self._session = ProcedureSession(run, is_procedure=False)
         self._node = servers.primary
-        self._vip = f"{values['id']}-ip"
+        vips = values["address_ids"].split()
         # An undo stops these. So an address that clients already use joins only afterwards.
-        self._ids = [servers.caller.id] if servers.vip_holders else [servers.caller.id, self._vip]
+        self._later_ids = vips if servers.vip_holders else []
+        self._ids = [id for id in (servers.caller.id, *vips) if id not in self._later_ids]
         self._change = ""
         self._renewed_s = 0.0
 
@@ -305,7 +306,9 @@ class DatabaseAdoption:
         alone = with_handover(new, self._values["id"], server, self._node, has_replicas=False)
         alone = self._with_mode(alone, "sync")
         before = self._session.status()
-        trial = alone if self._vip in self._ids else delete(alone, self._vip).cib
+        trial = alone
+        for id in self._later_ids:
+            trial = delete(trial, id).cib
 
         self._caller.require("adopt-begin", self._node)
         self._session.report(f"Adopting the primary on {self._node} ...")
@@ -327,7 +330,7 @@ class DatabaseAdoption:
                 raise Failed(f"the adoption has failed, because {error}", outcome) from None
 
         with outliving_terminal():
-            if self._vip not in self._ids:
+            if self._later_ids:
                 commit_step(run, lambda present: patch.merge(trial, alone, present), force=("*",))
             self._admit_replicas()
 

@@ -16,7 +16,7 @@ from pcsx.cib.resources.agents import virtual_ip_in
 from pcsx.errors import Failed, unknown
 from pcsx.pe.read.parameters import params_of
 from pcsx.replies import AgentReply
-from pcsx.services.catalog import ADDRESS_AGENTS, DATABASE_AGENTS
+from pcsx.services.catalog import ADDRESS_AGENTS, ADDRESS_MOVERS, DATABASE_AGENTS
 from pcsx.services.databases.handover import (
     STEP_S,
     AgentCaller,
@@ -26,6 +26,7 @@ from pcsx.services.databases.handover import (
     with_handover,
     without_database,
 )
+from pcsx.services.model import parse_key
 from pcsx.services.ocf.call import UNKNOWN_ACTION
 from pcsx.services.ocf.handover import ReleasedServer
 from pcsx.services.ocf.tools import is_with_primary
@@ -54,8 +55,13 @@ def find_virtual_ips(cib: Cib, clone: str) -> list[str]:
     return [
         id
         for id, agent in read.agents_everywhere(cib)
-        if id == f"{clone}-ip" or (id in followers and agent.rpartition(":")[2] in ADDRESS_AGENTS)
+        if id == f"{clone}-ip" or (id in followers and _is_address(agent))
     ]
+
+
+def _is_address(agent: str) -> bool:
+    # Without its primary, a route would point the clients at whichever node it happens to run on.
+    return agent.rpartition(":")[2] in ADDRESS_AGENTS or parse_key(agent) in ADDRESS_MOVERS
 
 
 def find_tied_resources(cib: Cib, ids: Set[str]) -> list[str]:
@@ -199,7 +205,7 @@ class DatabaseRelease:
     def _delete_resources(self) -> None:
         commit_step(
             self._run,
-            lambda cib: without_database(cib, self._server, *self._addresses),
+            lambda cib: without_database(cib, self._server, *self._addresses, f"{self._id}-read"),
             force=("*",),
         )
         for vip in self._kept_addresses:  # the cluster stops what is deleted, but clients need it

@@ -16,13 +16,18 @@ from pcsx.services.recipes.common_parts import GroupPart, UnitServer
 from pcsx.services.recipes.part import CheckPart, Gathered
 from pcsx.services.recipes.recipe import Recipe
 from pcsx.services.recipes.template import Values, invalid_value, service_values
-from pcsx.services.virtual_ip.parts import STOCK_AGENT, PlainAddress
+from pcsx.services.virtual_ip.parts import (
+    ADDRESS_VALUES,
+    VirtualAddress,
+)
+from pcsx.services.virtual_ip.parts_choice import STOCK_AGENT
 
-_VALUES: Final = """resource: the name of the DRBD resource
+_VALUES: Final = f"""resource: the name of the DRBD resource
     device: the DRBD device, such as /dev/drbd0
     directory: the mount point, which must contain the database's data
     unit: the systemd unit of the database server, such as postgresql@17-main or mariadb
-    ip: the virtual IP
+    ip=: the virtual IPs, separated by commas
+    {ADDRESS_VALUES}
     fstype=xfs: the file system type
     port=: the port for the health check; not needed for Debian's PostgreSQL or for MariaDB
     nodes=: the DRBD nodes, separated by commas; read from the DRBD configuration by default"""
@@ -95,7 +100,7 @@ class _DatabaseGroup(GroupPart):
 
 
 _GROUP: Final = _DatabaseGroup(
-    PlainAddress(STOCK_AGENT),
+    VirtualAddress(STOCK_AGENT),
     DrbdMirror(),
     MirroredMount(),
     _DatabaseServer("$unit", _DatabaseCheck()),

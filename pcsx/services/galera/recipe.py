@@ -14,13 +14,16 @@ from pcsx.services.galera import readiness
 from pcsx.services.recipes.part import Gathered, RecipePart
 from pcsx.services.recipes.recipe import Recipe
 from pcsx.services.recipes.template import Values, nodes_in, service_values
-from pcsx.services.virtual_ip.parts import VirtualAddress
+from pcsx.services.virtual_ip.parts import (
+    ADDRESS_VALUES,
+    WITH_FIRST,
+    VirtualAddress,
+)
 from pcsx.text.listing import listed
 
-_VALUES: Final = """nodes: the nodes, separated by commas; the last one bootstraps the cluster
-    ip=: a virtual IP for clients, which runs on a node that is in sync
-    prefix=: the prefix length of the network, such as 24
-    nic=: the interface for the virtual IP
+_VALUES: Final = f"""nodes: the nodes, separated by commas; the last one bootstraps the cluster
+    ip=: virtual IPs for clients, which run on a node that is in sync
+    {ADDRESS_VALUES}
     data=: the data directory; read from the server's configuration by default
     socket=: the server's socket, for a new database; read from its configuration by default
     user=mysql: the user that runs the server
@@ -156,17 +159,14 @@ def _list_databases(node: MachineFacts, data: str) -> list[str]:
 class _Address(VirtualAddress):
     """An optional virtual IP, which stays on any node that is in sync."""
 
-    text = """
-?ip primitive ${id}-ip ocf:pcsx:virtual-ip params ip=$ip \\
-?ip_options  $ip_options \\
-?ip   meta resource-stickiness=100 op monitor interval=10s timeout=20s
-?ip colocation ${id}-ip-with-server inf: ${id}-ip ${id}:Promoted
-?ip order ${id}-ip-after-promote Mandatory: ${id}:promote ${id}-ip:start
-"""
-
-    def derive(self, values: Values) -> Values:
-        pairs = {"cidr_netmask": values["prefix"], "nic": values["nic"]} if values["ip"] else {}
-        return {"ip_options": " ".join(f"{name}={value}" for name, value in pairs.items() if value)}
+    is_optional = True
+    meta = "meta resource-stickiness=100"
+    ties = route_ties = (
+        "colocation ${address}-with-server inf: $address ${id}:Promoted",
+        "order ${address}-after-promote Mandatory: ${id}:promote ${address}:start",
+        WITH_FIRST,
+    )
+    check_path = "promoted"
 
 
 def _advice(values: Values) -> str:

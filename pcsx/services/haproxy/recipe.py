@@ -14,16 +14,18 @@ from pcsx.services.recipes.common_parts import GroupPart, UnitServer
 from pcsx.services.recipes.part import CheckPart
 from pcsx.services.recipes.recipe import Recipe
 from pcsx.services.recipes.template import URL, Values, service_values
-from pcsx.services.virtual_ip.parts import VirtualAddress
+from pcsx.services.virtual_ip.parts import (
+    ADDRESS_VALUES,
+    VirtualAddress,
+)
 
 _FRONTEND_SECTIONS: Final = ("frontend", "listen")
 _SECTIONS: Final = (*_FRONTEND_SECTIONS, "backend", "defaults", "global", "peers")
 
-_VALUES: Final = """ip: the virtual IP
+_VALUES: Final = f"""ip=: the virtual IPs, separated by commas
     port=: the port to check; defaults to the first in haproxy.cfg. An empty value disables checks
     uri=: the path to check; defaults to monitor-uri. With no path, only the connection is tested
-    prefix=: the prefix length of the network, such as 24
-    nic=: the interface for the virtual IP"""
+    {ADDRESS_VALUES}"""
 
 
 def _frontend_sections(node: MachineFacts) -> list[list[list[str]]]:
@@ -59,7 +61,7 @@ def _frontends(node: MachineFacts, ip: str) -> Iterator[tuple[str, str]]:
 class _FrontendCheck(CheckPart):
     """A check of the first frontend at the virtual IP, with its monitor-uri if it has one."""
 
-    meta = '?port  meta pcsx-check-1="$scheme://$host:$port$uri interval=2s timeout=3s"'
+    meta = '?port  meta pcsx-check-1="$scheme://$check_host:$port$uri interval=2s timeout=3s"'
     patterns = {"uri": f"/{URL}"}
 
     def defaults(self, values: Values, node: MachineFacts) -> Values:
@@ -92,12 +94,13 @@ class _Haproxy(UnitServer):
                 node.settings(CONFIG, "bind") or node.paths("/etc/haproxy/conf.d/*")
             )
             yield Unmet(
-                f"{CONFIG} has no frontend that binds to {values['ip']}", is_risk=may_bind_elsewhere
+                f"{CONFIG} has no frontend that binds to {values['ip'] or 'all addresses'}",
+                is_risk=may_bind_elsewhere,
             )
 
 
 def _advice(values: Values) -> str:
-    address = f"{values['host']}:{values['port']}" if values["port"] else values["ip"]
+    address = f"{values['client_host']}:{values['port']}" if values["port"] else values["client_ip"]
     return (
         f"HAProxy is listening on {address}. To see which node is active, run pcsx status. After "
         f"you change {CONFIG} on all nodes, run this on the active node: systemctl reload haproxy"

@@ -17,9 +17,14 @@ from pcsx.services.recipes.common_parts import GroupPart
 from pcsx.services.recipes.part import Gathered, RecipePart
 from pcsx.services.recipes.recipe import Recipe
 from pcsx.services.recipes.template import SAFE_CHARACTERS, Values, invalid_value, service_values
-from pcsx.services.virtual_ip.parts import STOCK_AGENT, PlainAddress
+from pcsx.services.virtual_ip.parts import (
+    ADDRESS_VALUES,
+    VirtualAddress,
+)
+from pcsx.services.virtual_ip.parts_choice import STOCK_AGENT
 
-_VALUES: Final = """ip: the virtual IP
+_VALUES: Final = f"""ip: the virtual IP
+    {ADDRESS_VALUES}
     device: the block device
     directory: the mount point
     export=: the subdirectory to export; defaults to the whole file system, including .nfsinfo
@@ -71,6 +76,10 @@ class _ExportingServer(RecipePart):
         return {"apart": "\n".join(lines)}, []
 
     def derive(self, values: Values) -> Values:
+        # The clients' locks and connections are recovered for only one address.
+        if "," in values.get("ip_list", "").strip(","):
+            raise invalid_value("ip", "the recipe nfs takes only one virtual IP")
+
         directory = normpath(values["directory"])
         exported = normpath(join(directory, values["export"]))
         state = join(directory, ".nfsinfo")
@@ -111,7 +120,7 @@ primitive ${id}-notify ocf:heartbeat:nfsnotify meta critical=false \\
 # The virtual IP starts after the export, or clients would find their files gone. They are notified
 # last, when they can reach the server.
 _GROUP: Final = GroupPart(
-    FileSystemMount(), _ExportingServer(), PlainAddress(STOCK_AGENT), _Notifier()
+    FileSystemMount(), _ExportingServer(), VirtualAddress(STOCK_AGENT), _Notifier()
 )
 
 

@@ -15,17 +15,16 @@ from pcsx.services.recipes.part import RecipePart
 from pcsx.services.recipes.recipe import Recipe
 from pcsx.services.recipes.template import Values, service_values
 from pcsx.services.virtual_ip.parts import (
-    AFTER_PROMOTION,
-    STOCK_AGENT,
-    UNTIL_DEMOTION,
-    WITH_PRIMARY,
-    PlainAddress,
+    ADDRESS_VALUES,
+    PrimaryAddress,
 )
+from pcsx.services.virtual_ip.parts_choice import STOCK_AGENT
 
 _DATA: Final = "/var/lib/pgsql/data"
 _LOCK: Final = "/var/lib/pgsql/tmp/PGSQL.lock"
 
-_VALUES: Final = f"""ip: the virtual IP of the primary
+_VALUES: Final = f"""ip: the virtual IPs of the primary, separated by commas
+    {ADDRESS_VALUES}
     pgdata={_DATA}: the data directory; detected automatically if possible
     bindir=/usr/bin: the directory containing psql and pg_ctl; detected automatically if possible
     nodes: the nodes, separated by commas
@@ -138,6 +137,6 @@ RECIPE: Final = Recipe(
     "pgsql",
     "PostgreSQL with the pgsql agent, and a virtual IP for the primary",
     service_values(_VALUES),
-    parts=(_Servers(), PlainAddress(STOCK_AGENT), WITH_PRIMARY, AFTER_PROMOTION, UNTIL_DEMOTION),
+    parts=(_Servers(), PrimaryAddress(STOCK_AGENT)),
     advice=_advice,
 )

@@ -14,13 +14,12 @@ from pcsx.services.recipes.part import DatabasePart, Gathered
 from pcsx.services.recipes.recipe import Recipe
 from pcsx.services.recipes.template import SAFE_CHARACTERS, Values, nodes_in, service_values
 from pcsx.services.virtual_ip.parts import (
-    AFTER_PROMOTION,
-    UNTIL_DEMOTION,
-    WITH_PRIMARY,
-    VirtualAddress,
+    ADDRESS_VALUES,
+    PrimaryAddress,
 )
+from pcsx.services.virtual_ip.parts_readers import READER_VALUES, ReaderAddress
 
-_VALUES: Final = """ip: the virtual IP of the primary
+_VALUES: Final = f"""ip=: the virtual IPs of the primary, separated by commas
     nodes=: the nodes that can run the database, separated by commas; defaults to all nodes
     first=: the node that creates or already has the database; detected, or else the first node
     mode=sync: sync, strict (writes block if no replica is up) or async (commits may be lost)
@@ -30,8 +29,8 @@ _VALUES: Final = """ip: the virtual IP of the primary
     user=: the account that runs the server, if it is not postgres
     bindir=: the directory of PostgreSQL's programs, if they are not from a package
     ignore_databases=: databases that remote clients are not meant to write to, separated by commas
-    prefix=: the prefix length of the network, such as 24
-    nic=: the interface for the virtual IP"""
+    {ADDRESS_VALUES}
+    {READER_VALUES}"""
 _PARAMETERS: Final = (
     "first",
     "password",
@@ -92,9 +91,9 @@ class _Servers(DatabasePart):
 
     def inspection_parameters(self, values: Values, given: Values) -> Values:
         # Without a port, the agent refuses to move a running server to the default one.
-        names = ("ip", "port", "config", "user", "bindir", "ignore_databases")
+        names = ("port", "config", "user", "bindir", "ignore_databases")
         parameters = {name: given.get(name, "") for name in names}
-        return parameters | {"data": values["data"] or f"~/{values['id']}"}
+        return parameters | {"ip": values["ip"], "data": values["data"] or f"~/{values['id']}"}
 
     def derive(self, values: Values) -> Values:
         # Only a preview lacks the first node and the password.
@@ -104,25 +103,15 @@ class _Servers(DatabasePart):
         return {"server_parameters": _format_parameters(parameters)}
 
 
-class _Address(VirtualAddress):
-    text = (
-        "primitive ${id}-ip ocf:pcsx:virtual-ip params $ip_parameters "
-        "op monitor interval=10s timeout=20s"
-    )
-
-    def derive(self, values: Values) -> Values:
-        parameters = {"ip": values["ip"], "cidr_netmask": values["prefix"], "nic": values["nic"]}
-        return {"ip_parameters": _format_parameters(parameters)}
-
-
 def _advice(values: Values) -> str:
     """Return how to use the new database."""
     port = "" if values["port"] == "5432" else f" -p {values['port']}"
+    place = values["ip"] or f"port {values['port']}"
     return (
-        f"The primary is listening on {values['ip']}. It initially runs on {values['first']}; "
+        f"The primary is listening on {place}. It initially runs on {values['first']}; "
         "pcsx status shows its current node. On that node, create a user and a database:\n    "
         f"sudo -u postgres createuser{port} --pwprompt app\n    sudo -u postgres createdb{port} "
-        f"--owner=app app\nThen connect: psql -h {values['ip']}{port} -U app app"
+        f"--owner=app app\nThen connect: psql -h {values['client_ip']}{port} -U app app"
     )
 
 
@@ -130,7 +119,7 @@ RECIPE: Final = Recipe(
     "postgresql",
     "PostgreSQL with automatic replica management, and a virtual IP for the primary",
     service_values(_VALUES),
-    parts=(_Servers(), _Address(), WITH_PRIMARY, AFTER_PROMOTION, UNTIL_DEMOTION),
+    parts=(_Servers(), PrimaryAddress(), ReaderAddress()),
     advice=_advice,
     shows_template=False,
 )

@@ -23,6 +23,7 @@ from pcsx.services.recipes.recipe import Recipe, defined_in
 from pcsx.services.recipes.renames import check_renamed_groups
 from pcsx.services.recipes.survey import NodeSurvey
 from pcsx.services.recipes.template import FEATURE_LEVEL, Values, nodes_in
+from pcsx.shell.change.idempotence import require_update
 from pcsx.shell.core.run import Run
 from pcsx.shell.crm.workspace import Workspace
 from pcsx.shell.editing.session import Session
@@ -61,8 +62,9 @@ class RecipeRun:
         text = self._recipe.render(self._values)
         names = defined_in(text)
         existing = self._find_existing(names)
-        self._run.judge(check_renamed_groups(text, self._session.base))
-        self._build_change(text, existing)
+        pruned = self._prune()
+        self._run.judge(check_renamed_groups(text, pruned))
+        self._build_change(text, existing, pruned)
 
         # A deleted service may have left its storage behind.
         is_new = self._values["id"] not in existing if self._recipe.is_declarative else not existing
@@ -113,15 +115,22 @@ class RecipeRun:
             )
         return existing
 
-    def _build_change(self, text: str, existing: list[str]) -> None:
+    def _prune(self) -> Cib:
+        """Return the configuration without what an earlier run has created and this one omits."""
+        recipe = self._recipe
+        pruned = self._session.base
+        for part in recipe.all_parts if recipe.is_declarative else recipe.addresses:
+            pruned = part.prune(self._values, pruned)
+        return pruned
+
+    def _build_change(self, text: str, existing: list[str], pruned: Cib) -> None:
         """Put the recipe's *text* into the session, merged with the *existing* elements."""
         session = self._session
-        if self._recipe.is_declarative:
-            pruned = session.base
-            for part in self._recipe.all_parts:
-                pruned = part.prune(self._values, pruned)
+        # A new service must not delete a resource that merely has one of its names.
+        if existing or self._recipe.is_declarative:
             session.workspace = Workspace(unseal(pruned))
-        elif existing and not self._run.flag("update"):
+        if existing and not (self._recipe.is_declarative or self._run.flag("update")):
+            require_update(self._run, self._values["id"], session.base, pruned)
             # An operator or an older release may have omitted the health checks; do not add them.
             text = _HEALTH_CHECK.sub("", text)
 
@@ -218,8 +227,14 @@ class RecipeRun:
 
     def _print_advice(self) -> None:
         is_created = self._run.changed and not (self._is_adoption or self._run.flag("dry-run"))
-        if is_created and self._recipe.advice is not None:
+        if not is_created:
+            return
+
+        if self._recipe.advice is not None:
             self._run.print(self._recipe.advice(self._values))
+        for address in self._recipe.addresses:
+            if advice := address.advise(self._values):
+                self._run.print(advice)
 
 
 def _refuse_unchecked(finding: Finding) -> Finding:

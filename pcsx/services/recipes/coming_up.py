@@ -15,7 +15,7 @@ from pcsx.common.health import STABLE_S, ReplicaState
 from pcsx.errors import Failed, PcsxError, TimedOut
 from pcsx.pe.model import Clone, Primitive, Role
 from pcsx.protocol import GetStatus, WaitIdle
-from pcsx.services.catalog import ADDRESS_AGENTS
+from pcsx.services.catalog import ADDRESS_AGENTS, ADDRESS_MOVERS
 from pcsx.shell.agents.last_output import output_of_failed
 from pcsx.shell.change.waiting import wait_for_wanted, wait_only_for_affected
 from pcsx.shell.context import WAIT_S
@@ -24,6 +24,7 @@ from pcsx.shell.nodes.checks import try_checks
 from pcsx.shell.output.running import read_now
 from pcsx.shell.procedures.clients import find_unreached
 from pcsx.shell.sources.live import LiveSource, fail_counts
+from pcsx.status.agent_health import agent_health_of
 from pcsx.status.model import DaemonNode
 
 Replicas = dict[str, list[ReplicaState]]
@@ -54,6 +55,8 @@ class ComingUp:
         self._printed_states: dict[tuple[str, str], str] = {}
         self._instances: list[Primitive] = []
         self._fail_count = 0
+        self._route_faults: list[str] = []
+        """Why addresses do not point to their service. Their start succeeds regardless."""
 
     def wait(self) -> None:
         """Return when the service is up; raise `Failed` or `TimedOut` if it does not come up."""
@@ -87,6 +90,11 @@ class ComingUp:
             if not pending:
                 break
             self._pause_or_time_out(pending)
+
+        if self._route_faults:
+            raise Failed(
+                "\n".join(self._route_faults), "The cluster keeps trying; see pcsx status."
+            )
 
         if self._run.changed and any(
             unit_of_resource(rsc.agent, rsc.id) for rsc in self._instances
@@ -129,6 +137,14 @@ class ComingUp:
         nodes = source.call(GetStatus())["nodes"]
         health = {node["name"]: node.get("agent_health", {}) for node in nodes}
         self._replicas = _list_replicas(nodes)
+        self._route_faults = [
+            f"{instance.id} on {node['name']}: {report.text}"
+            for node in nodes
+            for instance in self._instances
+            if instance.agent in ADDRESS_MOVERS
+            and (report := agent_health_of(node).get(instance.base_id))
+            and report.severity == "critical"
+        ]
 
         for instance in self._instances:
             id = instance.base_id

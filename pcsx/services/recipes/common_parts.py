@@ -1,4 +1,4 @@
-"""The parts that belong to no service: a group, constraints, a systemd unit and a health check.
+"""The parts that belong to no service: a group, a systemd unit and a health check.
 
 The addresses are in `virtual_ip/parts.py`, and storage is in `filesystem/parts.py` and
 `drbd/parts.py`.
@@ -19,7 +19,7 @@ from pcsx.common.releases import UDP_CHECKS
 from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
-from pcsx.services.recipes.part import CheckPart, Gathered, RecipePart
+from pcsx.services.recipes.part import AddressPart, CheckPart, Gathered, RecipePart
 from pcsx.services.recipes.template import (
     ANY_TEXT,
     Values,
@@ -47,12 +47,14 @@ class GroupPart(RecipePart):
             yield from part.flatten()
         yield self
 
-
-class FixedText(RecipePart):
-    """Lines that need nothing from the nodes, such as constraints."""
-
-    def __init__(self, text: str) -> None:
-        self.text = text
+    def lines(self, values: Values) -> Iterable[str]:
+        group, *constraints = super().lines(values)
+        definition, separator, meta = group.partition(" meta ")
+        keyword, id, *members = definition.split()
+        for part in self._parts:
+            if isinstance(part, AddressPart):
+                members = part.arrange(members, values)
+        return [" ".join((keyword, id, *members)) + separator + meta, *constraints]
 
 
 class UnitServer(RecipePart):

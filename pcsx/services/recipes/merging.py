@@ -22,7 +22,7 @@ def merge_with_existing(
     Raise `Different` if the recipe would change one of them, unless `--update` is given.
     """
     present = run.cib()
-    kept = _without_owned_settings(recipe, values, present) if recipe.is_declarative else present
+    kept = _without_owned_settings(recipe, values, present)
     for name in existing:
         desired = completed(kept, keep_tuning(present, desired, name), name)
 
@@ -42,7 +42,7 @@ def _without_owned_settings(recipe: Recipe, values: Values, cib: Cib) -> Cib:
     """Return *cib* without an earlier run's values, so that an update drops the omitted ones."""
 
     def change(conf: tree.Element) -> None:
-        for part in recipe.all_parts:
+        for part in recipe.all_parts if recipe.is_declarative else recipe.addresses:
             for resource_id, names in part.owned_settings(values).items():
                 if (resource := tree.resource(conf, resource_id)) is not None:
                     resource.attrib.pop("provider", "")  # a unit has none

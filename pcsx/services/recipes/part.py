@@ -82,7 +82,22 @@ class RecipePart:
 
 
 class AddressPart(RecipePart):
-    """How clients find the service. Its errors come last, since the others matter more."""
+    """How clients find the service. Its errors come last, since the others matter more.
+
+    Its `prune` and `owned_settings` are called in every recipe.
+    """
+
+    def split_values(self, values: Values) -> Values:
+        """Return the variables into which its values divide, before any other part sees them."""
+        return {}
+
+    def arrange(self, members: Sequence[str], values: Values) -> list[str]:
+        """Return the *members* of its group, with exactly its own present resources."""
+        return list(members)
+
+    def advise(self, values: Values) -> str:
+        """Return what the user of a new service should know about its address, if anything."""
+        return ""
 
 
 class CheckPart(RecipePart):

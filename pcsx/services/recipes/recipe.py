@@ -38,6 +38,11 @@ class Recipe:
         return sorted(self._flatten(), key=lambda part: isinstance(part, AddressPart))
 
     @property
+    def addresses(self) -> list[AddressPart]:
+        """The parts through which clients find the service."""
+        return [part for part in self._flatten() if isinstance(part, AddressPart)]
+
+    @property
     def database(self) -> DatabasePart | None:
         """The part that can adopt running servers, if there is one."""
         return next((part for part in self.all_parts if isinstance(part, DatabasePart)), None)
@@ -52,7 +57,11 @@ class Recipe:
         """Return *given* with the static defaults added; raises `Refused` with all errors."""
         if errors := list(self._check_values(given)):
             raise Refused(errors)
-        return {value.name: value.default or "" for value in self.values} | dict(given)
+
+        values = {value.name: value.default or "" for value in self.values} | dict(given)
+        for address in self.addresses:
+            values |= address.split_values(values)
+        return values
 
     def template_variables(self, values: Values) -> dict[str, str]:
         """Return *values* with the variables that the parts derive; raises `Refused`.

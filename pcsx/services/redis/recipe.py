@@ -15,15 +15,21 @@ from pcsx.cib.edit.tree import by_id
 from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
-from pcsx.services.recipes.part import DatabasePart, Gathered, RecipePart
+from pcsx.services.recipes.part import DatabasePart, Gathered
 from pcsx.services.recipes.recipe import Recipe
 from pcsx.services.recipes.template import Values, filled, invalid_value, nodes_in, service_values
 from pcsx.services.redis import readiness
-from pcsx.services.virtual_ip.parts import UNTIL_DEMOTION, WITH_PRIMARY, VirtualAddress
+from pcsx.services.virtual_ip.parts import (
+    ADDRESS_VALUES,
+    UNTIL_DEMOTION,
+    WITH_PRIMARY,
+    PrimaryAddress,
+)
+from pcsx.services.virtual_ip.parts_readers import READER_VALUES, ReaderAddress
 
-_VALUES: Final = """ip: the virtual IP of the primary
-    prefix=: the prefix length of the network, such as 24
-    nic=: the interface for the virtual IP
+_VALUES: Final = f"""ip=: the virtual IPs of the primary, separated by commas
+    {ADDRESS_VALUES}
+    {READER_VALUES}
     config=/etc/redis/redis.conf: the configuration file; detected automatically if possible
     program=/usr/bin/redis-server: the server binary; detected automatically if possible
     port=6379: the port; read from the configuration if it is set there
@@ -47,7 +53,7 @@ primitive ${id}-server ocf:heartbeat:redis params config=$config bin=$program po
   op monitor interval=10s role=Unpromoted timeout=60s"""
 _CLONE: Final = "\nclone $id ${id}-server meta promotable=true notify=true"
 _FORMER_ORDER: Final = (
-    "order ${id}-ip-before-demote Optional: ${id}-ip:stop ${id}:demote symmetrical=false"
+    "order ${address}-before-demote Optional: ${address}:stop ${id}:demote symmetrical=false"
 )
 """The order of the stock agent, and of releases up to 0.5. Both together would be a cycle."""
 
@@ -162,6 +168,9 @@ class _Servers(DatabasePart):
     def derive(self, values: Values) -> Values:
         if values["agent"] not in ("", "pcsx", "heartbeat"):
             raise invalid_value("agent", "agent must be pcsx or heartbeat")
+        wants_reads = any(values.get(name) for name in ("read_ip", "read_via", "max_lag"))
+        if wants_reads and values["agent"] == "heartbeat":
+            raise invalid_value("agent", "reads from replicas need agent=pcsx")
 
         login = f"sed -n s/^[[:blank:]]*requirepass/auth/p {values['config']}"
         states = "-e link_status:up -e sync_in_progress:1 -e master_host:no-such-master"
@@ -214,25 +223,25 @@ class _Servers(DatabasePart):
             )
 
 
-class _AddressOrder(RecipePart):
+class _Address(PrimaryAddress):
     """The virtual IP does not wait for the promotion. That is safe, as a replica refuses writes."""
 
-    text = UNTIL_DEMOTION.text
+    ties = (WITH_PRIMARY, UNTIL_DEMOTION)
 
-    def lines(self, values: Values) -> Iterator[str]:
+    def list_ties(self, values: Values) -> Sequence[str]:
         is_former = values["agent"] == "heartbeat" or values.get("keeps_order")
-        return filled(_FORMER_ORDER if is_former else self.text, values)
+        return (WITH_PRIMARY, _FORMER_ORDER) if is_former else self.ties
 
 
 def _advice(values: Values) -> str:
     port = "" if values["port"] == "6379" else f" -p {values['port']}"
-    return f"Connect to the primary: redis-cli -h {values['ip']}{port} --askpass"
+    return f"Connect to the primary: redis-cli -h {values['client_ip']}{port} --askpass"
 
 
 RECIPE: Final = Recipe(
     "redis",
     "Redis with asynchronous replicas, and a virtual IP for the primary",
     service_values(_VALUES),
-    parts=(_Servers(), VirtualAddress(), WITH_PRIMARY, _AddressOrder()),
+    parts=(_Servers(), _Address(), ReaderAddress()),
     advice=_advice,
 )

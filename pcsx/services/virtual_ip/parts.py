@@ -1,103 +1,289 @@
-"""The address parts of recipes: a virtual IP, and its ties to a database's primary."""
+"""The address parts of recipes: how clients find a service, and its ties to a database's primary.
+
+The resource `ID-ip` adds an address to the node. Unless ARP moves it, the resource `ID-route`
+points it at that node. Nothing depends on a route, so a change of it restarts nothing, and a slow
+API delays no start. Further addresses have numbered resources.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from typing import Final
 
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.delete import delete
-from pcsx.cib.edit.read import agents_everywhere
-from pcsx.cib.edit.tree import by_id
+from pcsx.cib.edit.read import agents_everywhere, every_parameter
+from pcsx.errors import PcsxError
 from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
-from pcsx.services.recipes.common_parts import FixedText
+from pcsx.services.catalog import ADDRESS_AGENTS, ADDRESS_MOVERS
+from pcsx.services.model import parse_key
 from pcsx.services.recipes.part import AddressPart, Gathered
-from pcsx.services.recipes.template import (
-    Values,
-    filled,
-    invalid_value,
-    substitute,
+from pcsx.services.recipes.template import ANY_TEXT, Values, invalid_value, substitute
+from pcsx.services.virtual_ip.parts_choice import (
+    AGENT,
+    ARP,
+    GUIDE,
+    LOOPBACK,
+    MONITOR,
+    MOVING_AGENT,
+    NONE,
+    STOCK_AGENT,
+    PlannedAddress,
+    check_via,
+    format_params,
+    format_routes,
+    is_in_a_subnet,
+    is_moved,
+    list_providers,
+    numbered,
+    parse_addresses,
 )
 
-AGENT: Final = "ocf:pcsx:virtual-ip"
-STOCK_AGENT: Final = "ocf:heartbeat:IPaddr2"
-_RESOURCE: Final = "${id}-ip"
-_MONITOR: Final = "op monitor interval=10s timeout=20s"
+ADDRESS_VALUES: Final = """prefix=: the prefix length of the network, such as 24
+    nic=: the interface for the virtual IP
+    via=: what moves it: arp (default), none, hetzner, /path/to/command or ocf:PROVIDER:TYPE
+    via_token=: a secret that the command gets in PCSX_TOKEN"""
+"""The values that follow `ip` in every recipe with an address."""
 
-WITH_PRIMARY: Final = FixedText("colocation ${id}-ip-with-primary inf: ${id}-ip ${id}:Promoted")
-AFTER_PROMOTION: Final = FixedText(
-    "order ${id}-ip-after-promote Mandatory: ${id}:promote ${id}-ip:start symmetrical=false"
+WITH_PRIMARY: Final = "colocation ${address}-with-primary inf: $address ${id}:Promoted"
+AFTER_PROMOTION: Final = (
+    "order ${address}-after-promote Mandatory: ${id}:promote ${address}:start symmetrical=false"
 )
-UNTIL_DEMOTION: Final = FixedText(
-    "order ${id}-ip-till-demote Optional: ${id}:demote ${id}-ip:stop symmetrical=false"
+UNTIL_DEMOTION: Final = (
+    "order ${address}-till-demote Optional: ${id}:demote ${address}:stop symmetrical=false"
 )
 """Keeps the virtual IP until the demotion, or clients never learn that their connections closed."""
+WITH_FIRST: Final = "colocation ${address}-with-first inf: $address $first_address"
+"""Keeps the resources together if nothing else does."""
+
+_SECRET_TEXT: Final = dict.fromkeys(("via", "via_token"), ANY_TEXT)
 
 
 class VirtualAddress(AddressPart):
-    """The virtual IP in the value `ip`, with `prefix` and `nic` if the recipe has them.
+    """The values `ip` and `via`. It may be in a `GroupPart`, or else have `ties`.
 
-    A subclass may have another layout of the *text*.
+    New virtual IPs get *agent*. *hint* accompanies its errors.
     """
 
-    def __init__(self, resource: str = _RESOURCE) -> None:
-        self._resource = resource
-        self.members = (resource,)
-        self.text = self.text or (
-            f"primitive {resource} {AGENT} params ip=$ip \\\n"
-            "?prefix  cidr_netmask=$prefix \\\n"
-            "?nic  nic=$nic \\\n"
-            f"  {_MONITOR}"
-        )
+    patterns: Mapping[str, str] = _SECRET_TEXT
+    is_optional = False
+    """Whether both `ip` and `via` may be omitted."""
+    is_declarative = False
+    """Whether an update removes what the user has omitted."""
+    meta = ""
+    """The meta attributes of each virtual IP."""
+    ties: tuple[str, ...] = ()
+    route_ties: tuple[str, ...] = ()
+    """The constraints of each virtual IP, and of each route. `$address` is its id."""
+    check_path = "runs"
+    """What a load balancer asks the nodes."""
+
+    prefix = "${id}-"
+    """What the ids of its resources begin with."""
+    ip_name = "ip"
+    via_name = "via"
+    """The names of its values."""
+
+    def __init__(self, agent: str = AGENT, hint: str = "") -> None:
+        self._agent = agent
+        self._hint = hint
+        self.members = (f"{self.prefix}ip",)
+        primitive = f"primitive {self.members[0]} {agent} params ip=${self.ip_name} {MONITOR}"
+        ties = (re.sub(r"\$\{?address\}?", self.members[0], tie) for tie in self.ties)
+        self.text = "\n".join((primitive, *(tie for tie in ties if "first_address" not in tie)))
+
+    def split_values(self, values: Values) -> Values:
+        # The other parts know only one address.
+        text = values.get(self.ip_name, "")
+        addresses = parse_addresses(self.ip_name, text, "")
+        return {self.ip_name: addresses[0].ip if addresses else "", f"{self.ip_name}_list": text}
 
     def gather(self, values: Values, cib: Cib | None, nodes: Sequence[MachineFacts]) -> Gathered:
-        # A change of the agent would restart the virtual IP, and the services that follow it.
         agents = {} if cib is None else dict(agents_everywhere(cib))
-        is_stock = agents.get(substitute(self._resource, values)) == STOCK_AGENT
-        return {"ip_agent": STOCK_AGENT if is_stock else AGENT}, []
+        via = self._choose_via(values, cib, agents)
+        variables = {self.via_name: via}
 
-    def lines(self, values: Values) -> Iterable[str]:
-        return filled(self.text.replace(AGENT, values.get("ip_agent", AGENT)), values)
+        addresses = self._list_addresses(values)
+        check_via({**values, **variables}, self.via_name, has_ip=bool(addresses))
+        if is_moved(via):
+            ips = [address.ip for address in addresses]
+            routes = format_routes(self._route_id(values, 0), via, ips, values, cib)
+            variables[f"{self.via_name}_text"] = "\n".join(routes)
+
+        for index, address in enumerate(addresses):
+            id = self._ip_id(values, index)
+            stored = every_parameter(cib, id) if cib is not None and id in agents else {}
+            # A change of the agent would restart the virtual IP, and the services that follow it.
+            if agents.get(id) in (AGENT, STOCK_AGENT):
+                variables[f"agent of {id}"] = agents[id]
+            if is_moved(via) and _belongs_on_loopback(address.ip, stored, nodes):
+                variables[f"nic of {id}"] = LOOPBACK
+        return variables, []
+
+    def _choose_via(self, values: Values, cib: Cib | None, agents: Mapping[str, str]) -> str:
+        """Return the value of `via`, or the default that suits the configuration *cib*."""
+        via = values.get(self.via_name, "")
+        if via or cib is None or not values.get(self.ip_name):
+            return via
+
+        providers = list_providers().values()
+        route = self._route_id(values, 0)
+        if agents.get(route) == MOVING_AGENT and not self.is_declarative:
+            return every_parameter(cib, route).get("via", "")
+
+        for provider in providers:
+            # An address that ARP has moved so far stays as it is.
+            is_new = route in agents or self._ip_id(values, 0) not in agents
+            if agents.get(route) == provider.agent or (is_new and provider.is_default(cib)):
+                return provider.name
+        return ""
+
+    def derive(self, values: Values) -> Values:
+        via = values.get(self.via_name, "")
+        if not (values[self.ip_name] or via or self.is_optional):
+            text = "the recipe needs ip=, or via= for a service without a virtual IP"
+            raise invalid_value("ip", text, self._hint or GUIDE)
+        if self.is_declarative and not values["ip"] and (values["prefix"] or values["nic"]):
+            raise invalid_value("ip", "prefix= and nic= need ip=", self._hint)
+
+        token = values.get("via_token", "")
+        if not token.isprintable():
+            raise invalid_value("via_token", "via_token has a newline or a control character")
+        if token and not any(is_moved(values.get(name, "")) for name in ("via", "read_via")):
+            raise invalid_value("via_token", "via_token= needs a command in via=", GUIDE)
+
+        return {
+            "address_ids": " ".join(self._list_ip_ids(values)),
+            "check_host": values["host"] or "127.0.0.1",
+            "client_ip": values["ip"] or "ADDRESS",
+            "client_host": values["host"] or "ADDRESS",
+        }
+
+    def lines(self, values: Values) -> Iterator[str]:
+        ip_ids = self._list_ip_ids(values)
+        for id, address in zip(ip_ids, self._list_addresses(values), strict=True):
+            agent = values.get(f"agent of {id}", self._agent)
+            parameters = {"ip": address.ip, "cidr_netmask": address.prefix}
+            params = format_params(parameters | {"nic": self._choose_nic(values, id)})
+            yield " ".join(filter(None, (f"primitive {id} {agent}", params, self.meta, MONITOR)))
+        yield from values.get(f"{self.via_name}_text", "").splitlines()
+
+        route_ids = self._list_route_ids(values)
+        ids = [*ip_ids, *route_ids]
+        for id in ids:
+            variables = {**values, "address": id, "first_address": ids[0]}
+            for tie in self.route_ties if id in route_ids else self.list_ties(values):
+                if tie != WITH_FIRST or id != ids[0]:
+                    yield substitute(tie, variables)
+
+    def list_ties(self, values: Values) -> Sequence[str]:
+        """Return the constraints of each virtual IP."""
+        return self.ties
+
+    def arrange(self, members: Sequence[str], values: Values) -> list[str]:
+        ip_ids = self._list_ip_ids(values)
+        route_ids = self._list_route_ids(values)
+        is_own = self._own_ids(values).fullmatch
+
+        arranged: list[str] = []
+        for member in members:
+            if member == self._ip_id(values, 0):
+                arranged += ip_ids
+            elif not is_own(member):
+                arranged.append(member)
+        return arranged + route_ids
+
+    def prune(self, values: Values, cib: Cib) -> Cib:
+        if not (self.is_declarative or values[self.ip_name] or values.get(self.via_name)):
+            return cib
+
+        wanted = {*self._list_ip_ids(values), *self._list_route_ids(values)}
+        is_own = self._own_ids(values).fullmatch
+        for id, agent in agents_everywhere(cib):
+            key = parse_key(agent)
+            is_address = key[2] in ADDRESS_AGENTS or key in ADDRESS_MOVERS
+            if is_address and is_own(id) and id not in wanted:
+                cib = delete(cib, id).cib
+        return cib
+
+    def owned_settings(self, values: Values) -> Mapping[str, Sequence[str]]:
+        route_settings = ["via", "ip"]
+        ip_settings = []
+        if self.is_declarative:
+            route_settings.append("token")
+            ip_settings += ["cidr_netmask", "nic"]
+        elif values.get(self.via_name) == ARP:
+            ip_settings.append("nic")  # the loopback of a routed address sends no ARP
+
+        settings = dict.fromkeys(self._list_route_ids(values), route_settings)
+        return settings | dict.fromkeys(self._list_ip_ids(values), ip_settings)
 
     def needs(self, values: Values, node: MachineFacts) -> Iterable[Unmet]:
-        if values["ip"]:
-            yield from needs.address(node, values["ip"], values.get("nic", ""))
+        for index, address in enumerate(self._list_addresses(values)):
+            nic = self._choose_nic(values, self._ip_id(values, index))
+            yield from needs.address(node, address.ip, nic)
+
+    def advise(self, values: Values) -> str:
+        # An application often has no clients at all.
+        via = values.get("via", "")
+        if values["ip"] or is_moved(via) or (self.is_declarative and via != NONE):
+            return ""
+        return (
+            "There is no virtual IP. Clients can list the nodes, or a load balancer can poll "
+            f"http://NODE:9665/{self.check_path}/{values['id']}. {GUIDE}"
+        )
+
+    def _list_addresses(self, values: Values) -> list[PlannedAddress]:
+        text = values.get(f"{self.ip_name}_list") or values.get(self.ip_name, "")
+        return parse_addresses(self.ip_name, text, values.get("prefix", ""))
+
+    def _choose_nic(self, values: Values, id: str) -> str:
+        return values.get("nic") or values.get(f"nic of {id}", "")
+
+    def _ip_id(self, values: Values, index: int) -> str:
+        return numbered(substitute(f"{self.prefix}ip", values), index)
+
+    def _route_id(self, values: Values, index: int) -> str:
+        return numbered(substitute(f"{self.prefix}route", values), index)
+
+    def _list_ip_ids(self, values: Values) -> list[str]:
+        return [self._ip_id(values, index) for index in range(len(self._list_addresses(values)))]
+
+    def _list_route_ids(self, values: Values) -> list[str]:
+        count = len(values.get(f"{self.via_name}_text", "").splitlines())
+        return [self._route_id(values, index) for index in range(count)]
+
+    def _own_ids(self, values: Values) -> re.Pattern[str]:
+        return re.compile(rf"{re.escape(substitute(self.prefix, values))}(ip|route)(-no\d+)?")
 
 
-class PlainAddress(VirtualAddress):
-    """A virtual IP of *agent*, which chooses the interface and the prefix length."""
-
-    def __init__(self, agent: str = AGENT) -> None:
-        super().__init__()
-        self.text = f"primitive {_RESOURCE} {agent} params ip=$ip {_MONITOR}"
+def _belongs_on_loopback(ip: str, stored: Values, nodes: Sequence[MachineFacts]) -> bool:
+    """Return whether a routed address has no better interface. *stored* are its parameters."""
+    if stored.get("ip") == ip:  # a change would restart it
+        return stored.get("nic") == LOOPBACK
+    with suppress(PcsxError):  # the survey reports a node that does not respond
+        return not is_in_a_subnet(ip, nodes)
+    return False
 
 
 class OptionalAddress(VirtualAddress):
-    """A virtual IP that the user may omit, and remove again. *hint* accompanies its errors."""
+    """An address that the user may omit, and remove again."""
 
-    text = f"""
-?ip primitive {_RESOURCE} {AGENT} params ip=$ip \\
-?prefix   cidr_netmask=$prefix \\
-?nic   nic=$nic \\
-?ip   {_MONITOR}
-"""
+    is_optional = True
+    is_declarative = True
 
     def __init__(self, hint: str = "") -> None:
-        super().__init__()
-        self._hint = hint
+        super().__init__(hint=hint)
 
-    def derive(self, values: Values) -> Values:
-        if not values["ip"] and (values.get("prefix") or values.get("nic")):
-            raise invalid_value("ip", "prefix= and nic= need ip=", self._hint)
-        return {}
 
-    def prune(self, values: Values, cib: Cib) -> Cib:
-        resource = substitute(self._resource, values)
-        group = by_id(cib.tree, values["id"])
-        is_member = group is not None and any(member.get("id") == resource for member in group)
-        return delete(cib, resource).cib if is_member and not values["ip"] else cib
+class PrimaryAddress(VirtualAddress):
+    """The address of a database's primary."""
 
-    def owned_settings(self, values: Values) -> Mapping[str, Sequence[str]]:
-        return {substitute(self._resource, values): ("cidr_netmask", "nic")}
+    is_optional = True
+    ties: tuple[str, ...] = (WITH_PRIMARY, AFTER_PROMOTION, UNTIL_DEMOTION)
+    route_ties = (WITH_PRIMARY, AFTER_PROMOTION)
+    check_path = "promoted"

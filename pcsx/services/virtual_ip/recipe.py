@@ -5,18 +5,35 @@ from __future__ import annotations
 from typing import Final
 
 from pcsx.services.recipes.recipe import Recipe
-from pcsx.services.recipes.template import service_values
-from pcsx.services.virtual_ip.parts import VirtualAddress
+from pcsx.services.recipes.template import Values, service_values
+from pcsx.services.virtual_ip.parts import (
+    ADDRESS_VALUES,
+    WITH_FIRST,
+    VirtualAddress,
+)
 
-_VALUES: Final = """ip: the IP address
-    prefix=: the prefix length of the network, such as 24
-    nic=: the network interface"""
+_VALUES: Final = f"""ip: the IP addresses, separated by commas
+    {ADDRESS_VALUES}"""
+
+
+class _Address(VirtualAddress):
+    """The first virtual IP has the service's own id."""
+
+    ties = (WITH_FIRST,)
+    route_ties = (WITH_FIRST,)
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.text = self.text.replace("${id}-ip", "$id")
+
+    def _ip_id(self, values: Values, index: int) -> str:
+        return super()._ip_id(values, index) if index else values["id"]
 
 
 RECIPE: Final = Recipe(
     "virtual-ip",
     "A floating virtual IP",
     service_values(_VALUES),
-    parts=(VirtualAddress("$id"),),
+    parts=(_Address(),),
     advice=lambda values: f"To see which node currently holds {values['ip']}, run pcsx status.",
 )

@@ -13,7 +13,10 @@ from pcsx.services.recipes.common_parts import GroupPart
 from pcsx.services.recipes.part import RecipePart
 from pcsx.services.recipes.recipe import Recipe
 from pcsx.services.recipes.template import URL, Values, service_values
-from pcsx.services.virtual_ip.parts import PlainAddress
+from pcsx.services.virtual_ip.parts import (
+    ADDRESS_VALUES,
+    VirtualAddress,
+)
 from pcsx.services.web import readiness
 
 _CONFIGS: Final = {
@@ -24,7 +27,8 @@ _CONFIGS: Final = {
 _LISTEN_FILES: Final = ("ports.conf", "listen.conf")
 """The files beside the configuration in which Debian and SUSE have `Listen`."""
 
-_VALUES: Final = f"""ip: the virtual IP
+_VALUES: Final = f"""ip=: the virtual IPs, separated by commas
+    {ADDRESS_VALUES}
     configfile={_CONFIGS[RED_HAT]}: the Apache configuration file; detected if possible
     statusurl=: the URL of the server status page
     port=: the port to check; defaults to the configured port. An empty value disables checks"""
@@ -33,7 +37,7 @@ _VALUES: Final = f"""ip: the virtual IP
 _TEXT: Final = """
 primitive ${id}-server ocf:heartbeat:apache params configfile=$configfile \\
 ?statusurl  statusurl=$statusurl \\
-?port  meta pcsx-check-1="http://$host:$port/server-status interval=2s timeout=5s status=200-599" \\
+?port  meta pcsx-check-1="http://$check_host:$port/server-status $check_options" \\
   op start timeout=40s op stop timeout=60s op monitor interval=10s timeout=20s
 """
 
@@ -56,6 +60,9 @@ class _Apache(RecipePart):
         )
         return {"configfile": config, "port": next(filter(None, ports), "")}
 
+    def derive(self, values: Values) -> Values:
+        return {"check_options": "interval=2s timeout=5s status=200-599"}
+
     def needs(self, values: Values, node: MachineFacts) -> Iterator[Unmet]:
         yield from readiness.apache(node, values["configfile"])
         yield from needs.left_to_cluster(node, *readiness.apache_units(node, values["configfile"]))
@@ -64,8 +71,8 @@ class _Apache(RecipePart):
 def _advice(values: Values) -> str:
     port = "" if values["port"] in ("", "80") else f":{values['port']}"
     return (
-        f"The server is listening on http://{values['host']}{port}/. To see which node it is on, "
-        "run pcsx status."
+        f"The server is listening on http://{values['client_host']}{port}/. To see which node it "
+        "is on, run pcsx status."
     )
 
 
@@ -73,6 +80,6 @@ RECIPE: Final = Recipe(
     "web",
     "The Apache web server behind a virtual IP",
     service_values(_VALUES),
-    parts=(GroupPart(PlainAddress(), _Apache()),),
+    parts=(GroupPart(VirtualAddress(), _Apache()),),
     advice=_advice,
 )

@@ -26,8 +26,8 @@ def metrics(run: Run, words: list[str]) -> None:
 
     --listen serves the metrics at http://ADDRESS/metrics until you stop the program, and adds the
     duration of each failover. ADDRESS is an IP address or IP:PORT, and the default port is 9664.
-    For load balancers, /runs/ID and /promoted/ID return 200 if the resource is running or promoted
-    on this node, and 503 otherwise.
+    For load balancers, /runs/ID, /promoted/ID and /replica/ID return 200 if the resource is
+    running, promoted or a current replica on this node, and 503 otherwise.
 
     \b
     Example: for the node exporter's textfile collector, like pcsx-metrics.timer
@@ -35,11 +35,13 @@ def metrics(run: Run, words: list[str]) -> None:
     Example: as an exporter, like pcsx-exporter.service
         pcsx metrics --listen=192.0.2.1
     """
-    if listen := run.option("listen"):
+    listen = run.option("listen")
+    checks = run.option("checks")
+    if listen or checks:
         from pcsx.shell.monitor.metrics_server import serve
 
-        run.live_only("--listen requires a running cluster")
-        serve(listen, lambda failovers: collect_metrics(run, failovers), run.print)
+        run.live_only(f"--{'listen' if listen else 'checks'} requires a running cluster")
+        serve(listen, lambda failovers: collect_metrics(run, failovers), run.print, checks)
         return
     text = collect_metrics(run)
     if path := run.option("output"):
@@ -109,6 +111,7 @@ command: click.Command = Command(
     intent=Intent.READS,
     options={
         "listen": "Serve the metrics over HTTP at this address.",
+        "checks": "Serve only the load balancer checks at this address (default port 9665).",
         "output": "Write the metrics to this file atomically, instead of printing them.",
     },
 )

@@ -1,4 +1,4 @@
-"""Whether a resource is running on this node, for load balancers (`/runs/ID`, `/promoted/ID`).
+"""Whether a resource is running on this node: `/runs/ID`, `/promoted/ID` and `/replica/ID`.
 
 For each answer, the leader confirms that this node is up to date, so that an isolated node gets no
 traffic. The state itself is recomputed only when it has changed.
@@ -34,8 +34,11 @@ class LocalServices:
         self._cached: tuple[str, Status] | None = None
         """The last state read on this connection, with its revision."""
 
-    def answer(self, id: str, *, promoted: bool) -> tuple[bool, str]:
-        """Return whether *id* is known to be running (or *promoted*) here, and a sentence."""
+    def answer(self, id: str, *, promoted: bool, readable: bool = False) -> tuple[bool, str]:
+        """Return whether *id* is known to be running (or *promoted*) here, and a sentence.
+
+        With *readable*, it must be a replica that may serve reads.
+        """
         if not self._lock.acquire(timeout=TIMEOUT_S):
             return False, "the daemon is not responding"
         try:
@@ -49,6 +52,8 @@ class LocalServices:
             self._lock.release()
         if state is None:
             return False, "the current state is unknown"
+        if readable:
+            return replica_verdict(state, id)
         return verdict(state, id, promoted=promoted)
 
     def _confirmed_state(self) -> Status | None:
@@ -77,6 +82,22 @@ def verdict(state: Status, id: str, *, promoted: bool) -> tuple[bool, str]:
     if promoted:
         return is_serving, f"{id} is {'' if is_serving else 'not '}promoted on {me}"
     return is_serving, f"{id} {'runs' if is_serving else 'does not run'} on {me}"
+
+
+def replica_verdict(state: Status, id: str) -> tuple[bool, str]:
+    """Return whether *id* is a replica that may serve reads on the node of *state*, and why."""
+    is_running, text = verdict(state, id, promoted=False)
+    if not is_running:
+        return False, text
+
+    me = state["cluster"]["me"]
+    resources = [resource for resource, _ in _find_resources(state["resources"], id, {me})]
+    instances = [instance for instance in leaves(resources) if me in instance["nodes"]]
+    if not any("serves_reads" in instance for instance in instances):
+        return False, f"{id} is not set up for reads from replicas; run its recipe with max_lag="
+    if any(instance.get("serves_reads") for instance in instances):
+        return True, f"{id} is a replica within its lag limit on {me}"
+    return False, f"{id} is not a replica within its lag limit on {me}"
 
 
 def _find_resources(

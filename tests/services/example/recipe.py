@@ -7,11 +7,10 @@ from typing import Final
 from pcsx.services.recipes.common_parts import ClientCheck, GroupPart, UnitServer
 from pcsx.services.recipes.recipe import Recipe
 from pcsx.services.recipes.template import service_values
-from pcsx.services.virtual_ip.parts import VirtualAddress
+from pcsx.services.virtual_ip.parts import ADDRESS_VALUES, VirtualAddress
 
-_VALUES: Final = """ip: the virtual IP
-    prefix=: the prefix length of the network, such as 24
-    nic=: the interface for the virtual IP
+_VALUES: Final = f"""ip=: the virtual IPs, separated by commas
+    {ADDRESS_VALUES}
     port=7070: the TCP port to check"""
 
 RECIPE: Final = Recipe(

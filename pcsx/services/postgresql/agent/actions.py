@@ -221,6 +221,7 @@ class Agent:
 
     def _report(self, score: int | None, health: AgentHealth, *, is_probe: bool) -> None:
         """Report score and health, with the warnings about configuration and slots."""
+        self.cluster.publish_offset()
         if is_probe:
             self.inspection.forget()
         elif not self.rebuild.is_running():

@@ -16,7 +16,7 @@ from collections.abc import Iterator
 from functools import cached_property
 from typing import Final
 
-from pcsx.common.health import AgentHealth, Condition, ReplicaState, critical
+from pcsx.common.health import OFFSET_PREFIX, AgentHealth, Condition, ReplicaState, critical
 from pcsx.services.ocf.call import ActionFailed, as_caller, get_parameter
 from pcsx.services.ocf.files import remove, write
 from pcsx.services.ocf.tools import (
@@ -62,6 +62,8 @@ class Cluster:
         self._started = f"{directory}/agents/postgresql-{self._resource}"
         self._monitoring = self.run_file("monitoring")
         self._hung = self.run_file("hung")
+        self.offset = ""
+        """The server's WAL position, from `format_offset`, once a check has read it."""
 
     def run_file(self, name: str) -> str:
         """Return the path of a file that only the caller can access, and that is not on a disk."""
@@ -313,6 +315,11 @@ class Cluster:
             publish_score(self._resource, "-INFINITY" if score is None else str(score))
             publish_health(self._resource, health)
 
+    def publish_offset(self) -> None:
+        """Publish the `offset` that this call has seen, or withdraw the last one."""
+        with contextlib.suppress(ActionFailed):
+            publish_attribute(OFFSET_PREFIX + self._resource, self.offset)
+
     def report_stop(self) -> None:
         """Mark the resource as stopped, and remove score and health if the daemon answers."""
         with as_caller():
@@ -321,6 +328,7 @@ class Cluster:
             remove(self._hung)
         self.publish_preview("")
         with contextlib.suppress(ActionFailed):
+            publish_attribute(OFFSET_PREFIX + self._resource, "")
             publish_score(self._resource, "")
             publish_health(self._resource, AgentHealth())
 

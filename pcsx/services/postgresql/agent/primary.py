@@ -12,7 +12,7 @@ import os
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from pcsx.common.health import AgentHealth, critical, warning
+from pcsx.common.health import AgentHealth, critical, format_offset, warning
 from pcsx.services.ocf.call import FAILED_PROMOTED, ActionFailed
 from pcsx.services.ocf.files import write
 
@@ -362,6 +362,8 @@ class PrimaryRole:
     def _describe(
         self, summary: str, record: DatabaseRecord, senders: Senders, *, may_act: bool
     ) -> AgentHealth:
+        self._cluster.offset = format_offset(senders.flushed, is_primary=True)
+
         mode = self._parameters.mode
         count = self._policy.synchronous_count
         streaming = frozenset(senders.ends)

@@ -12,7 +12,7 @@ import os
 import time
 from typing import Final, NamedTuple
 
-from pcsx.common.health import AgentHealth, Condition, warning
+from pcsx.common.health import AgentHealth, Condition, format_offset, warning
 from pcsx.services.ocf.call import ActionFailed
 from pcsx.services.ocf.files import read, write
 
@@ -265,6 +265,7 @@ class ReplicaRole:
     def _describe(self, record: DatabaseRecord, receiver: _Receiver, *, may_act: bool) -> Report:
         position = WalPoint(receiver.timeline, receiver.replayed)
         reached = self._read_reached(record)
+        self._cluster.offset = format_offset(receiver.replayed, is_primary=False)
 
         # A timeline that is not recorded may come from a manual promotion. If it counted as
         # reached, the next election would take it as proof that the record is out of date.

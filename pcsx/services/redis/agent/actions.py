@@ -177,7 +177,11 @@ class RedisAgent:
         if not self.is_running:
             self.cluster.withdraw()
             return ocf.NOT_RUNNING
-        return self._check(is_probe=not _is_recurring())
+
+        status = self._check(is_probe=not _is_recurring())
+        if _is_recurring():
+            self.cluster.publish_offset(self.info)
+        return status
 
     def _check(self, *, is_probe: bool = False) -> int:
         try:

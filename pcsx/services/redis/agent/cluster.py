@@ -8,11 +8,12 @@ import os
 import re
 from typing import Final
 
-from pcsx.common.health import AgentHealth
+from pcsx.common.health import OFFSET_PREFIX, AgentHealth, format_offset
 from pcsx.services.ocf.call import ActionFailed, as_caller
 from pcsx.services.ocf.files import read, write
 from pcsx.services.ocf.tools import call_tool, publish_attribute, publish_health, publish_score
 
+from .client import Info
 from .election import DataCopy, PrimaryRecord
 from .history import parse_copy
 
@@ -74,6 +75,15 @@ class SharedState:
         text = json.dumps(copy._asdict(), separators=(",", ":"))
         publish_attribute(f"pcsx-copy-{self._resource}", text)
 
+    def publish_offset(self, info: Info) -> None:
+        """Publish the replication offset in *info*, unless it is a disconnected replica."""
+        is_primary = info.get("role") == "master"
+        text = ""
+        if info.get("loading") == "0" and (is_primary or info.get("master_link_status") == "up"):
+            text = format_offset(int(info["master_repl_offset"]), is_primary=is_primary)
+        with contextlib.suppress(ActionFailed):
+            publish_attribute(OFFSET_PREFIX + self._resource, text)
+
     def report(self, score: int | None, health: AgentHealth) -> None:
         """Send the promotion score, or None if the server must not be promoted, and the health."""
         # The constraint of `pcsx resource move` would override a score that is merely absent.
@@ -84,5 +94,6 @@ class SharedState:
         """Delete this node's attributes. A daemon that does not answer will probe again."""
         with contextlib.suppress(ActionFailed):
             publish_score(self._resource, "")
+            publish_attribute(OFFSET_PREFIX + self._resource, "")
             publish_attribute(f"pcsx-copy-{self._resource}", "")
             publish_health(self._resource, AgentHealth())

@@ -25,6 +25,7 @@ from pcsx.services.virtual_ip.agent.netlink import AssignedAddress, Interface
 
 _REPEAT_DELAYS_S = (0.05, 0.2, 0.25, 0.5, 1.0)
 """The pauses before each further announcement of a start, because one can get lost."""
+_RECONFIGURE_S = 3
 _RESET_ROUNDS = 3
 """Clients may reconnect while the others are still being reset."""
 
@@ -93,16 +94,50 @@ class VipResource:
 
     def monitor(self) -> int:
         """Check for the address. If it should be here, win back neighbours that a split misled."""
-        assigned = self._find_assigned()
-        if not assigned:
-            return NOT_RUNNING
-        if any(address.is_duplicate for address in assigned):
-            raise ActionFailed(f"{self._text} is disabled, because another machine is using it")
         # A probe may have found a stray copy, which must not attract the clients.
         is_probe = get_parameter("CRM_meta_interval") in ("", "0")
-        if not is_probe and get_parameter("CRM_meta_role") != "Stopped":
+        belongs_here = not is_probe and get_parameter("CRM_meta_role") != "Stopped"
+
+        assigned = self._find_assigned()
+        if not assigned:
+            return OK if belongs_here and self._restore() else NOT_RUNNING
+        if any(address.is_duplicate for address in assigned):
+            raise ActionFailed(f"{self._text} is disabled, because another machine is using it")
+        if belongs_here:
             self._announce()
         return OK
+
+    def _restore(self) -> bool:
+        """Add the address again, as after NetworkManager has removed it; return whether it is back.
+
+        Otherwise the cluster would restart the services that follow it.
+        """
+        from pcsx.services.virtual_ip.agent.entitlement import ask_for_objection
+
+        resource = os.environ.get("OCF_RESOURCE_INSTANCE", "").partition(":")[0]
+        if ask_for_objection(resource, get_parameter("CRM_meta_on_node")):
+            return False
+
+        # With an interface that stays down or gone, another node may do better.
+        if (chosen := self._await_interface()) is None:
+            return False
+
+        interface, prefix = chosen
+        netlink.add_address(self._ip, prefix, interface.index)
+        print(f"{self._text} had been removed from {interface.name}; restored it", file=sys.stderr)
+        self.announce()
+        return True
+
+    def _await_interface(self) -> tuple[Interface, int] | None:
+        """Return `_choose_interface` once the interface is up, since it may be reconfigured now."""
+        deadline_s = time.monotonic() + _RECONFIGURE_S
+        while time.monotonic() < deadline_s:
+            with suppress(ActionFailed):
+                interface, prefix = self._choose_interface()
+                if interface.is_up:
+                    return interface, prefix
+            time.sleep(0.1)
+        return None
 
     def _list_addresses(self) -> list[AssignedAddress]:
         """Return the addresses of the interfaces that could have the virtual IP."""

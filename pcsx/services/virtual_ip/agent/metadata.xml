@@ -3,8 +3,9 @@
 <version>1.1</version>
 <longdesc lang="en">
 Adds an IPv4 or IPv6 address to a network interface, and announces it to the neighbours with
-gratuitous ARP or neighbour advertisements. Each recurring monitor announces it again. A stop resets
-the TCP connections to the address, so that clients reconnect to its next node.
+gratuitous ARP or neighbour advertisements. Each recurring monitor announces it again, and adds it
+if it has been removed. A stop resets the TCP connections to the address, so that clients reconnect
+to its next node.
 </longdesc>
 <shortdesc lang="en">Virtual IP (IPv4 or IPv6)</shortdesc>
 <parameters>

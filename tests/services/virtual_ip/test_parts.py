@@ -1,0 +1,131 @@
+"""The values `ip`, `via` and `read_ip` in every recipe that has them."""
+
+from __future__ import annotations
+
+import pytest
+
+from pcsx.errors import Refused
+from pcsx.services.recipes.catalog import RECIPES
+from pcsx.services.recipes.survey import NodeSurvey
+from pcsx.services.recipes.template import FEATURE_LEVEL
+from pcsx.shell.crm import read
+from tests.services.recipes.recipes_support import machine
+from tests.shell.support import Shell
+
+REQUIRED = {
+    "app": "command=/bin/serve",
+    "web": "port=80",
+    "haproxy": "port=80",
+    "drbd-db": "resource=r0 device=/dev/drbd0 directory=/srv unit=mariadb nodes=a,b",
+    "nfs": "device=/dev/a directory=/srv",
+    "galera": "nodes=a,b",
+    "pgsql": "nodes=a,b",
+    "postgresql": "",
+    "redis": "",
+    "virtual-ip": "",
+}
+APP = "recipe app x command=/bin/true --idempotent --force"
+DATABASE = "recipe run postgresql x first= --idempotent --force"
+
+
+def render(name: str, **given: str) -> str:
+    recipe = RECIPES[name]
+    level = {FEATURE_LEVEL: given.pop("level", "7")}
+    required = dict(pair.split("=") for pair in REQUIRED[name].split())
+    values = recipe.with_defaults({"id": "x"} | required | given) | level
+    for address in recipe.addresses:
+        values |= address.gather(values, None, [machine("a", {})])[0]
+    if name == "app":
+        values |= NodeSurvey(recipe, []).gather(values)[0]
+    return recipe.render(recipe.template_variables(values))
+
+
+def test_every_recipe_with_an_address_has_the_choice():
+    names = {name: {value.name for value in recipe.values} for name, recipe in RECIPES.items()}
+    with_ip = {name for name in names if "ip" in names[name] and not RECIPES[name].is_shape}
+    assert with_ip == REQUIRED.keys()
+    assert all({"via", "via_token", "nic", "prefix"} <= names[name] for name in with_ip)
+
+
+@pytest.mark.parametrize("name", REQUIRED)
+def test_route_runs_with_its_service_and_nothing_depends_on_it(name):
+    text = render(name, ip="203.0.113.9", via="/bin/move 'a b' $x", via_token='t"\\')
+    assert "params ip=203.0.113.9 nic=lo " in text
+    assert " x-route\n" in text or " x-route meta" in text or "inf: x-route x" in text
+    assert "x-route:start x" not in text
+
+    pairs = [pair.get("value") for part in read(text) for pair in part.element.walk()]
+    assert {"/bin/move 'a b' $x", 't"\\'} <= set(pairs)
+
+
+@pytest.mark.parametrize("name", sorted(REQUIRED.keys() - {"nfs", "pgsql", "virtual-ip"}))
+@pytest.mark.parametrize("via", ["none", "/bin/dns www"])
+def test_service_needs_no_virtual_ip(name, via):
+    text = render(name, via=via)
+    assert "x-ip" not in text and "://:" not in text
+    assert ("x-route" in text) == (via != "none")
+
+
+def test_several_addresses_each_get_a_route():
+    text = render("haproxy", ip="192.0.2.9,2001:db8::9,2001:db8::a/64", prefix="24", via="/bin/m")
+    assert "params ip=192.0.2.9 cidr_netmask=24 op" in text
+    assert 'params ip="2001:db8::9" nic=lo op' in text
+    assert 'params ip="2001:db8::a" cidr_netmask=64 ' in text
+    assert "group x x-ip x-ip-no2 x-ip-no3 x-server x-route x-route-no2 x-route-no3\n" in text
+
+
+@pytest.mark.parametrize(
+    ("name", "given", "message"),
+    [
+        ("web", {}, "needs ip=, or via="),
+        ("web", {"ip": "192.0.2.9", "via": "none"}, "without a virtual IP"),
+        ("web", {"via": "arp"}, "needs an IP address"),
+        ("web", {"via": "move-ip"}, "absolute path"),
+        ("web", {"via": "ocf:heartbeat:awsvip secret"}, "NAME=VALUE"),
+        ("web", {"via": "/bin/a\nprimitive b Dummy"}, "control character"),
+        ("web", {"via": "/bin/a", "via_token": "a\nb"}, "control character"),
+        ("web", {"via": "/bin/a", "level": "6"}, "needs pcsx 0.7"),
+        ("web", {"ip": "192.0.2.9", "via_token": "a"}, "needs a command"),
+        ("web", {"ip": "2001:db8::9,2001:DB8:0::9"}, "more than once"),
+        ("nfs", {"ip": "192.0.2.9,192.0.2.8"}, "only one"),
+        ("redis", {"ip": "192.0.2.9", "read_ip": "192.0.2.9"}, "must differ"),
+        ("redis", {"read_ip": "192.0.2.8", "via": "/bin/dns db"}, "read_via= of its own"),
+        ("redis", {"read_ip": "192.0.2.8", "agent": "heartbeat"}, "need agent=pcsx"),
+        ("postgresql", {"max_lag": "1s"}, "at least 5s"),
+        ("postgresql", {"read_ip": "192.0.2.8", "level": "6"}, "needs pcsx 0.7"),
+    ],
+)
+def test_bad_choice_is_refused(name, given, message):
+    with pytest.raises(Refused, match=message):
+        render(name, **given)
+
+
+def ids(shell: Shell) -> list[str]:
+    lines = shell("configure show").out.splitlines()
+    return sorted(line.split()[1] for line in lines if line.startswith("primitive x"))
+
+
+def test_update_of_an_application_adds_and_removes_addresses(shell: Shell):
+    shell.must(f"{APP} ip=192.0.2.9")
+    shell.must(f"{APP} ip=192.0.2.9,2001:db8::9 via=/bin/m via_token=hush-hush --update")
+    assert ids(shell) == ["x-ip", "x-ip-no2", "x-route", "x-route-no2", "x-server"]
+    preview = shell(f"{APP} via=/bin/m via_token=other-hush --update --dry-run")
+    assert "token=" in preview.out and "-hush" not in preview.out + preview.err
+    shell.must(f"{APP} via=/bin/m --update")
+    assert ids(shell) == ["x-route", "x-server"]
+    assert "hush-hush" not in shell.path.read_text() and "192.0.2.9" not in shell.path.read_text()
+    shell.must(f"{APP} ip=192.0.2.9 --update")
+    assert ids(shell) == ["x-ip", "x-server"]
+
+
+def test_update_of_a_database_keeps_what_it_omits(shell: Shell):
+    shell.must(f"{DATABASE} ip=192.0.2.9 via=/bin/m read_ip=192.0.2.8 read_via=arp max_lag=20s")
+    before = shell.path.read_bytes()
+    shell.must(f"{DATABASE} --update", f"{DATABASE} ip=192.0.2.9 --update")
+    shell.must(f"{DATABASE} read_ip=192.0.2.8")
+    assert shell.path.read_bytes() == before
+
+    assert shell(f"{DATABASE} via=none").status
+    assert ids(shell) == ["x-ip", "x-read-ip", "x-route", "x-server"]
+    shell.must(f"{DATABASE} via=none read_via=none --update")
+    assert ids(shell) == ["x-server"]
