@@ -6,7 +6,8 @@ connection each time. Patroni has etcd, `synchronous_mode`, and its shortest tim
 `default` its own. The fence device of pcsx answers at once.
 
 With `--beside 0.5.0`, that release of pcsx takes Patroni's place, and the table also has the CPU
-time that the daemons and their agents use during the switchover's downtime.
+time that the daemons and their agents use during the switchover's downtime. With
+`--beside no-reader`, pcsx with `read_ip=` runs beside pcsx without it.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ from typing import NamedTuple
 
 from tests.bench.figures import compared
 from tests.live.cluster import PCSX, SERVICE, Cluster
-from tests.live.lab import Lab, Machine, until
+from tests.live.lab import NET, Lab, Machine, until
 from tests.machines.postgresql import PSQL
 from tests.released.tree import COMMITS, compiled_release
 
@@ -38,6 +39,8 @@ SETUP = "blank to two replicas"
 SWITCHOVER_CPU = "CPU time while no write: switchover"
 GOALS = {POWER_CUT: 0.2, SWITCHOVER: 0.6, SETUP: 1.0}
 RELEASE_GOALS = {POWER_CUT: 0, SWITCHOVER: 0, SWITCHOVER_CPU: 0.5, SETUP: 0.7}
+READER_GOALS = {POWER_CUT: 1.0, SWITCHOVER: 1.0, SETUP: 0}
+NO_READER = "no-reader"
 BINDIR = Path(PSQL).parent
 PLACE = "/var/log/pg"
 REST_S = 12
@@ -193,6 +196,8 @@ class Servers:
 class Ours(Servers):
     """The recipe. Its time from blank machines includes the making of the cluster."""
 
+    more_values = ""
+
     def begin(self) -> None:
         cluster = Cluster(self.lab)
         cluster.form(power=False)
@@ -200,13 +205,20 @@ class Ours(Servers):
         self.first.spawn(f"{PCSX} property set load-threshold=100000%", "property.log")
         cluster.fencing()
         cluster.pcsx(
-            f"recipe run postgresql id=db ip={SERVICE} prefix=24 nic=eth0 data={PLACE}/data --wait"
+            f"recipe run postgresql id=db ip={SERVICE} prefix=24 nic=eth0 data={PLACE}/data "
+            f"{self.more_values} --wait"
         )
         sql = "ALTER ROLE postgres PASSWORD 'secret'"
         self.first.run(f'cd /; runuser -u postgres -- {PSQL} -c "{sql}"')
 
     def switch(self, old: Machine, new: Machine) -> None:
         old.spawn(f"{PCSX} resource move db {new.name} --promoted", "switch.log")
+
+
+class WithReader(Ours):
+    """The recipe with an address for reads from a replica."""
+
+    more_values = f"read_ip={NET}.101"
 
 
 class Released(Ours):
@@ -276,24 +288,33 @@ def main() -> None:
     add("timers", nargs="?", choices=TIMERS, default="tuned", help="those of Patroni")
     add("--runs", type=int, default=3, help="the table has the medians")
     add("--load", action="store_true", help=f"with 1 GB of data, and pgbench {LOAD}")
-    add("--beside", choices=["Patroni", *COMMITS], default="Patroni", help="or a release of pcsx")
+    peers = ["Patroni", NO_READER, *COMMITS]
+    add("--beside", choices=peers, default="Patroni", help="or a release of pcsx")
     given = parser.parse_args()
     ours = []
     theirs = []
     is_release = given.beside in COMMITS
+    has_reader = given.beside == NO_READER
+    goals = RELEASE_GOALS if is_release else GOALS
     compileall.compile_dir(Path(__file__).parents[2] / "pcsx", quiet=1)
     with compiled_release(given.beside) if is_release else contextlib.nullcontext() as tree:
         for _ in range(given.runs):
             with Lab(3) as lab:
-                ours.append(Ours(lab).measure(is_loaded=given.load))
+                servers = WithReader(lab) if has_reader else Ours(lab)
+                ours.append(servers.measure(is_loaded=given.load))
             print("pcsx", ours[-1], flush=True)
             with Lab(3) as lab:
-                peer = Released(lab, tree) if is_release else Patroni(lab, TIMERS[given.timers])
+                if has_reader:
+                    peer = Ours(lab)
+                elif is_release:
+                    peer = Released(lab, tree)
+                else:
+                    peer = Patroni(lab, TIMERS[given.timers])
                 theirs.append(peer.measure(is_loaded=given.load))
             print(given.beside, theirs[-1], flush=True)
     rows = [
         (name, [run[name] for run in ours], given.beside, [run[name] for run in theirs], goal)
-        for name, goal in (RELEASE_GOALS if is_release else GOALS).items()
+        for name, goal in (READER_GOALS if has_reader else goals).items()
     ]
     print(compared(rows))
 

@@ -92,7 +92,12 @@ class VirtualAddress(AddressPart):
         self._agent = agent
         self._hint = hint
         self.members = (f"{self.prefix}ip",)
-        primitive = f"primitive {self.members[0]} {agent} params ip=${self.ip_name} {MONITOR}"
+        primitive = (
+            f"primitive {self.members[0]} {agent} params ip=$ip \\\n"
+            "?prefix  cidr_netmask=$prefix \\\n"
+            "?nic  nic=$nic \\\n"
+            f"  {MONITOR}"
+        )
         ties = (re.sub(r"\$\{?address\}?", self.members[0], tie) for tie in self.ties)
         self.text = "\n".join((primitive, *(tie for tie in ties if "first_address" not in tie)))
 
@@ -211,7 +216,10 @@ class VirtualAddress(AddressPart):
         return cib
 
     def owned_settings(self, values: Values) -> Mapping[str, Sequence[str]]:
-        route_settings = ["via", "ip"]
+        route_settings = [] if values.get(self.ip_name) else ["ip"]
+        if values.get(self.via_name) in list_providers():
+            route_settings += ["via", "token"]
+
         ip_settings = []
         if self.is_declarative:
             route_settings.append("token")

@@ -109,6 +109,10 @@ def test_update_of_an_application_adds_and_removes_addresses(shell: Shell):
     shell.must(f"{APP} ip=192.0.2.9")
     shell.must(f"{APP} ip=192.0.2.9,2001:db8::9 via=/bin/m via_token=hush-hush --update")
     assert ids(shell) == ["x-ip", "x-ip-no2", "x-route", "x-route-no2", "x-server"]
+    before = shell.path.read_bytes()
+    shell.must(f"{APP} ip=192.0.2.9,2001:db8::9 via=/bin/m via_token=hush-hush")
+    assert shell.path.read_bytes() == before
+
     preview = shell(f"{APP} via=/bin/m via_token=other-hush --update --dry-run")
     assert "token=" in preview.out and "-hush" not in preview.out + preview.err
     shell.must(f"{APP} via=/bin/m --update")

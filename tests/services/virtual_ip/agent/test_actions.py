@@ -13,6 +13,7 @@ import pytest
 
 from pcsx.agents.invoke import Host
 from pcsx.agents.programs import OCF_AGENTS
+from tests.services.virtual_ip.agent.cluster_support import FakeCluster
 from tests.waiting import until
 
 MAC = "02:00:00:00:00:01"
@@ -48,11 +49,13 @@ class Machine:
     def sh(self, script: str) -> str:
         return subprocess.check_output([*self.enter, "sh", "-ec", script], text=True)
 
-    def agent(self, action: str, **params: str) -> int:
-        variables = [f"OCF_RESKEY_{name}={value}" for name, value in params.items()]
+    def agent(self, action: str, *environment: str, **params: str) -> int:
+        variables = [*environment, *(f"OCF_RESKEY_{name}={v}" for name, v in params.items())]
         command = shlex.join(["env", *variables, *Host().bundled(OCF_AGENTS["virtual-ip"]), action])
         *lines, status = self.sh(f"set +e; {command} 2>&1; echo $?").splitlines()
-        assert all(line.startswith("ocf-exit-reason:") for line in lines), lines
+        assert all(line.startswith("ocf-exit-reason:") or "restored" in line for line in lines), (
+            lines
+        )
         return int(status)
 
     def mislead(self, ip: str) -> None:
@@ -151,3 +154,18 @@ def test_bad_parameters_fail_the_start_but_never_the_stop(machines):
     ):
         actions = ("validate-all", "start", "monitor", "stop")
         assert [node.agent(action, **params) for action in actions] == [code, code, 7, 0]
+
+
+@pytest.mark.parametrize(
+    ("state", "interval", "status"),
+    [({}, "10000", 0), ({}, "0", 7), ({"quorate": False}, "10000", 7)],
+)
+def test_removed_address_is_restored_only_where_it_belongs(
+    machines, tmp_path, state, interval, status
+):
+    node, _ = machines
+    FakeCluster(tmp_path).set_state(**state)
+    environment = (f"HA_SBIN_DIR={tmp_path}", "OCF_RESOURCE_INSTANCE=vip")
+    meta = {"CRM_meta_interval": interval, "CRM_meta_on_node": "n1"}
+    assert node.agent("monitor", *environment, ip=V4, **meta) == status
+    assert (V4 in node.sh("ip address")) == (status == 0)
