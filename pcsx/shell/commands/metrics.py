@@ -111,7 +111,7 @@ command: click.Command = Command(
     intent=Intent.READS,
     options={
         "listen": "Serve the metrics over HTTP at this address.",
-        "checks": "Serve only the load balancer checks at this address (default port 9665).",
+        "checks=ADDRESS": "Serve only the load balancer checks there (default port 9665).",
         "output": "Write the metrics to this file atomically, instead of printing them.",
     },
 )
