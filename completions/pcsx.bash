@@ -273,7 +273,7 @@ _pcsx_options() {
         'install-unit') printf '%s\n' '--remove' '--root=' '--restart' '--now' '--force' ;;
         'maintenance off') printf '%s\n' '--node=' '--resource=' ;;
         'maintenance on') printf '%s\n' '--for=' '--node=' '--resource=' ;;
-        'metrics') printf '%s\n' '--listen=' '--checks' '--output=' ;;
+        'metrics') printf '%s\n' '--listen=' '--checks=' '--output=' ;;
         'node attribute') printf '%s\n' '--name=' '--output-format=' '--show-secrets' ;;
         'node maintenance') printf '%s\n' '--all' ;;
         'node rolling') printf '%s\n' '--reboot' ;;

@@ -541,7 +541,7 @@ function __pcsx_options
         case 'maintenance on'
             printf '%s\n' '--for=	Turn off maintenance mode automatically after TIME.' '--node=	Apply only to the specified node.' '--resource=	Apply only to the specified resource.'
         case 'metrics'
-            printf '%s\n' '--listen=	Serve the metrics over HTTP at this address.' '--checks	Serve only the load balancer checks at this address (default port 9665).' '--output=	Write the metrics to this file atomically, instead of printing them.'
+            printf '%s\n' '--listen=	Serve the metrics over HTTP at this address.' '--checks=	Serve only the load balancer checks there (default port 9665).' '--output=	Write the metrics to this file atomically, instead of printing them.'
         case 'node attribute'
             printf '%s\n' '--name=	Show only this attribute.' '--output-format=	The output format: text, cmd or json.' '--show-secrets	Show passwords in clear text.'
         case 'node maintenance'

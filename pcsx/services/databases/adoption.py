@@ -419,4 +419,5 @@ class DatabaseAdoption:
             lambda cib: self._with_mode(constraints.delete(cib, [constraint]), "strict"),
             force=("*",),
         )
-        self._session.report(f"The primary on {self._node} is serving at {self._values['ip']}.")
+        place = f" at {self._values['ip']}" if self._values["ip"] else ""
+        self._session.report(f"The primary on {self._node} is serving{place}.")

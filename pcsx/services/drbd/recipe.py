@@ -26,7 +26,7 @@ _VALUES: Final = f"""resource: the name of the DRBD resource
     device: the DRBD device, such as /dev/drbd0
     directory: the mount point, which must contain the database's data
     unit: the systemd unit of the database server, such as postgresql@17-main or mariadb
-    ip=: the virtual IPs, separated by commas
+    ip: the virtual IPs, separated by commas
     {ADDRESS_VALUES}
     fstype=xfs: the file system type
     port=: the port for the health check; not needed for Debian's PostgreSQL or for MariaDB

@@ -159,7 +159,6 @@ def _list_databases(node: MachineFacts, data: str) -> list[str]:
 class _Address(VirtualAddress):
     """An optional virtual IP, which stays on any node that is in sync."""
 
-    is_optional = True
     meta = "meta resource-stickiness=100"
     ties = route_ties = (
         "colocation ${address}-with-server inf: $address ${id}:Promoted",

@@ -22,7 +22,7 @@ from pcsx.services.virtual_ip.parts import (
 _FRONTEND_SECTIONS: Final = ("frontend", "listen")
 _SECTIONS: Final = (*_FRONTEND_SECTIONS, "backend", "defaults", "global", "peers")
 
-_VALUES: Final = f"""ip=: the virtual IPs, separated by commas
+_VALUES: Final = f"""ip: the virtual IPs, separated by commas
     port=: the port to check; defaults to the first in haproxy.cfg. An empty value disables checks
     uri=: the path to check; defaults to monitor-uri. With no path, only the connection is tested
     {ADDRESS_VALUES}"""

@@ -120,7 +120,7 @@ primitive ${id}-notify ocf:heartbeat:nfsnotify meta critical=false \\
 # The virtual IP starts after the export, or clients would find their files gone. They are notified
 # last, when they can reach the server.
 _GROUP: Final = GroupPart(
-    FileSystemMount(), _ExportingServer(), VirtualAddress(STOCK_AGENT), _Notifier()
+    FileSystemMount(), _ExportingServer(), VirtualAddress(STOCK_AGENT, needs_ip=True), _Notifier()
 )
 
 

@@ -137,6 +137,6 @@ RECIPE: Final = Recipe(
     "pgsql",
     "PostgreSQL with the pgsql agent, and a virtual IP for the primary",
     service_values(_VALUES),
-    parts=(_Servers(), PrimaryAddress(STOCK_AGENT)),
+    parts=(_Servers(), PrimaryAddress(STOCK_AGENT, needs_ip=True)),
     advice=_advice,
 )

@@ -87,6 +87,10 @@ class AddressPart(RecipePart):
     Its `prune` and `owned_settings` are called in every recipe.
     """
 
+    def replaces(self, name: str, given: Values) -> bool:
+        """Return whether the *given* values make the required value *name* unnecessary."""
+        return False
+
     def split_values(self, values: Values) -> Values:
         """Return the variables into which its values divide, before any other part sees them."""
         return {}

@@ -114,7 +114,8 @@ class Recipe:
                 yield from self.check_characters(name, text)
 
         for name, value in known.items():
-            if value.default is None and not given.get(name, "").strip(","):
+            is_replaced = any(address.replaces(name, given) for address in self.addresses)
+            if value.default is None and not (given.get(name, "").strip(",") or is_replaced):
                 message = f"the recipe {self.name} needs {name}: {value.text}"
                 yield Finding.error("recipe-value", name, message)
 

@@ -66,12 +66,11 @@ _SECRET_TEXT: Final = dict.fromkeys(("via", "via_token"), ANY_TEXT)
 class VirtualAddress(AddressPart):
     """The values `ip` and `via`. It may be in a `GroupPart`, or else have `ties`.
 
-    New virtual IPs get *agent*. *hint* accompanies its errors.
+    New virtual IPs get *agent*. *hint* accompanies its errors. With *needs_ip*, `via` cannot
+    replace a required `ip`.
     """
 
     patterns: Mapping[str, str] = _SECRET_TEXT
-    is_optional = False
-    """Whether both `ip` and `via` may be omitted."""
     is_declarative = False
     """Whether an update removes what the user has omitted."""
     meta = ""
@@ -88,7 +87,8 @@ class VirtualAddress(AddressPart):
     via_name = "via"
     """The names of its values."""
 
-    def __init__(self, agent: str = AGENT, hint: str = "") -> None:
+    def __init__(self, agent: str = AGENT, hint: str = "", *, needs_ip: bool = False) -> None:
+        self._needs_ip = needs_ip
         self._agent = agent
         self._hint = hint
         self.members = (f"{self.prefix}ip",)
@@ -100,6 +100,9 @@ class VirtualAddress(AddressPart):
         )
         ties = (re.sub(r"\$\{?address\}?", self.members[0], tie) for tie in self.ties)
         self.text = "\n".join((primitive, *(tie for tie in ties if "first_address" not in tie)))
+
+    def replaces(self, name: str, given: Values) -> bool:
+        return name == self.ip_name and bool(given.get(self.via_name)) and not self._needs_ip
 
     def split_values(self, values: Values) -> Values:
         # The other parts know only one address.
@@ -148,10 +151,6 @@ class VirtualAddress(AddressPart):
         return ""
 
     def derive(self, values: Values) -> Values:
-        via = values.get(self.via_name, "")
-        if not (values[self.ip_name] or via or self.is_optional):
-            text = "the recipe needs ip=, or via= for a service without a virtual IP"
-            raise invalid_value("ip", text, self._hint or GUIDE)
         if self.is_declarative and not values["ip"] and (values["prefix"] or values["nic"]):
             raise invalid_value("ip", "prefix= and nic= need ip=", self._hint)
 
@@ -281,7 +280,6 @@ def _belongs_on_loopback(ip: str, stored: Values, nodes: Sequence[MachineFacts])
 class OptionalAddress(VirtualAddress):
     """An address that the user may omit, and remove again."""
 
-    is_optional = True
     is_declarative = True
 
     def __init__(self, hint: str = "") -> None:
@@ -291,7 +289,6 @@ class OptionalAddress(VirtualAddress):
 class PrimaryAddress(VirtualAddress):
     """The address of a database's primary."""
 
-    is_optional = True
     ties: tuple[str, ...] = (WITH_PRIMARY, AFTER_PROMOTION, UNTIL_DEMOTION)
     route_ties = (WITH_PRIMARY, AFTER_PROMOTION)
     check_path = "promoted"

@@ -23,7 +23,7 @@ class _Address(VirtualAddress):
     route_ties = (WITH_FIRST,)
 
     def __init__(self) -> None:
-        super().__init__()
+        super().__init__(needs_ip=True)
         self.text = self.text.replace("${id}-ip", "$id")
 
     def _ip_id(self, values: Values, index: int) -> str:

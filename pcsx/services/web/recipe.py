@@ -27,7 +27,7 @@ _CONFIGS: Final = {
 _LISTEN_FILES: Final = ("ports.conf", "listen.conf")
 """The files beside the configuration in which Debian and SUSE have `Listen`."""
 
-_VALUES: Final = f"""ip=: the virtual IPs, separated by commas
+_VALUES: Final = f"""ip: the virtual IPs, separated by commas
     {ADDRESS_VALUES}
     configfile={_CONFIGS[RED_HAT]}: the Apache configuration file; detected if possible
     statusurl=: the URL of the server status page

@@ -124,7 +124,8 @@ def test_virtual_ip_in_use_stays_out_of_the_change_that_can_be_undone(shell, mon
     servers = ExistingServers(MagicMock(id="db-server"), {"n1": PRIMARY}, "")
     servers.vip_holders = holders
     run = MagicMock(source=MagicMock(LiveSource), confirm_s=0)
-    DatabaseAdoption(run, servers, {"id": "db", "ip": "192.0.2.9"}).commit(edits)
+    values = {"id": "db", "ip": "192.0.2.9", "address_ids": "db-ip"}
+    DatabaseAdoption(run, servers, values).commit(edits)
     assert (b'"db-ip"' in cibs[1].to_bytes()) == (not holders)
     assert {*cibs[-1].tree.xpath("//@id")} == {*read_cib(shell).tree.xpath("//@id")}
 

@@ -9,7 +9,7 @@ from pcsx.services.recipes.recipe import Recipe
 from pcsx.services.recipes.template import service_values
 from pcsx.services.virtual_ip.parts import ADDRESS_VALUES, VirtualAddress
 
-_VALUES: Final = f"""ip=: the virtual IPs, separated by commas
+_VALUES: Final = f"""ip: the virtual IPs, separated by commas
     {ADDRESS_VALUES}
     port=7070: the TCP port to check"""
 

@@ -77,7 +77,8 @@ def test_several_addresses_each_get_a_route():
 @pytest.mark.parametrize(
     ("name", "given", "message"),
     [
-        ("web", {}, "needs ip=, or via="),
+        ("web", {}, "needs ip"),
+        ("nfs", {"via": "none"}, "needs ip"),
         ("web", {"ip": "192.0.2.9", "via": "none"}, "without a virtual IP"),
         ("web", {"via": "arp"}, "needs an IP address"),
         ("web", {"via": "move-ip"}, "absolute path"),
