@@ -262,7 +262,7 @@ def _list_ports(drbd_configuration: str) -> list[int]:
     ports = set(map(int, re.findall(r'port="(\d+)"', drbd_configuration)))
 
     # A connected DRBD resource no longer listens, so the ports of connections count too.
-    sockets = read("/proc/net/tcp") + read("/proc/net/tcp6")
+    sockets = "".join(read(f"/proc/net/{table}") for table in ("tcp", "tcp6", "udp", "udp6"))
     ports |= {int(port, 16) for port in re.findall(r"(?m)^ *\d+: \w+:(\w{4}) ", sockets)}
     return sorted(ports)
 
