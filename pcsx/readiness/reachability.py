@@ -71,8 +71,8 @@ class Observations(NamedTuple):
     """The only node that has it, or 0."""
     is_running: bool
     """Whether all resources of the endpoint are running there."""
-    has_prober: bool
-    """Whether another node is online that can probe it."""
+    standbys: Collection[int]
+    """The other online nodes that may run it, and can probe it."""
     results: Mapping[int, ReachResult]
 
 
@@ -131,6 +131,14 @@ def judge_reach(
     # The holder's own connection passes no router and no firewall.
     own = others.pop(seen.holder, ReachResult(seen.holder, endpoint.address))
     is_listening = is_success(own.open_ports, known)
+
+    # A node that only votes may be outside the clients' network, so its silence alone is no fault.
+    if known:
+        others = {
+            node: result
+            for node, result in others.items()
+            if node in seen.standbys or result.has_reached
+        }
     open_ports = {port for result in others.values() for port in result.open_ports}
     open_ports.intersection_update(probed_ports(endpoint))  # the ports may have just changed
 
@@ -184,7 +192,7 @@ def _choose_state(
         return "unprobed"
     if is_reached:
         return "reached"
-    if not (others or seen.has_prober):
+    if not (others or seen.standbys):
         return "unprobed"
 
     # One node that is still hopeful is enough, because the fault may be the other prober's.

@@ -30,6 +30,8 @@ class Network(Planning):
     """The (node, port) that other nodes cannot reach."""
     unrouted: frozenset[str] = frozenset()
     """The nodes to which the network does not deliver the address."""
+    locked_out = ""
+    """A node that has no route to the address."""
     is_listening = True
     unplugged = ""
 
@@ -50,7 +52,11 @@ class Network(Planning):
         holders = self.active("vip")
         is_passed = (*holders, effect.port) not in self.blocked and not self.unrouted & {*holders}
         is_open = effect.port not in (8081, 5450) and holders == self.active("web")
-        if not holders or not (is_passed or machine.name in holders):
+        if (
+            not holders
+            or machine.name == self.locked_out
+            or not (is_passed or machine.name in holders)
+        ):
             event = events.StreamClosed(effect.stream, "ETIMEDOUT")
         elif is_open and self.is_listening:
             event = events.StreamOpened(effect.stream, effect.host, False)

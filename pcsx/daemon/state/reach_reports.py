@@ -107,10 +107,9 @@ class ReachReports:
 
     def __init__(self, state: ClusterState) -> None:
         self._state = state
-        reports = readiness_of(state)
+        self._reports = readiness_of(state)
         basis = readiness_basis(state.ledger.replica.cib)
-        self.endpoints = merge_endpoints(reports.values(), basis)
-        self._legacy_members = {name for name in reports if "endpoints" not in reports[name]}
+        self.endpoints = merge_endpoints(self._reports.values(), basis)
 
     def judge(self, id: str) -> ReachVerdict:
         """Return the verdict on the virtual IP *id*, which must be one of the `endpoints`."""
@@ -130,13 +129,16 @@ class ReachReports:
         known_ports = {port for result in results.values() for port in result.known_ports}
         # Release 0.6 probes no address without a port, and reports only once all ports answer.
         can_legacy_probe = bool(endpoint.ports) and known_ports.issuperset(endpoint.ports)
-        has_prober = any(
-            can_legacy_probe or state.name_of(number) not in self._legacy_members
-            for number in state.members
-            if number != holder and state.is_online(number)
-        )
+        standbys = []
+        for number in state.members:
+            report = self._reports.get(state.name_of(number))
+            if report is None or number == holder or not state.is_online(number):
+                continue
+            is_legacy = "endpoints" not in report
+            if id in report.get("endpoints", ()) or (is_legacy and can_legacy_probe):
+                standbys.append(number)
 
-        seen = Observations(holder, is_running, has_prober, results)
+        seen = Observations(holder, is_running, standbys, results)
         return judge_reach(id, endpoint, stored, seen)
 
 
