@@ -111,7 +111,9 @@ def _advice(values: Values) -> str:
         f"The primary is listening on {place}. It initially runs on {values['first']}; "
         "pcsx status shows its current node. On that node, create a user and a database:\n    "
         f"sudo -u postgres createuser{port} --pwprompt app\n    sudo -u postgres createdb{port} "
-        f"--owner=app app\nThen connect: psql -h {values['client_ip']}{port} -U app app"
+        f"--owner=app app\nThen connect: psql -h {values['client_ip']}{port} -U app app\n"
+        "Clients outside the nodes' own subnet also need a pg_hba rule:\n    "
+        f"pcsx postgresql hba add {values['id']} 'host app app NETWORK/PREFIX scram-sha-256'"
     )
 
 
