@@ -41,6 +41,7 @@ nav:
       - services/recipes.md
       - services/systemd-unit.md
       - services/containers.md
+      - services/jobs.md
       - services/apache-haproxy.md
       - services/postgresql.md
       - services/postgresql-settings.md

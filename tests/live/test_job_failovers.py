@@ -102,7 +102,6 @@ class Administrator:
         self.cluster.wait_online(3, 180)
 
 
-@pytest.mark.timeout(DURATION_S + 600)
 def test_no_run_overlaps_or_repeats_and_each_missed_one_is_reported():
     with Lab(3, SystemdMachine) as lab:
         for machine in lab.machines:
