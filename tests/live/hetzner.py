@@ -14,14 +14,35 @@ from typing import Final
 from tests.live import shop
 from tests.live.cluster import PCSX, Cluster
 from tests.live.lab import Ran, until
-from tests.live.routed import PUBLIC_NET, SERVER, RoutedLab
+from tests.live.routed import PUBLIC_NET, SERVER, RoutedLab, RoutedMachine
 from tests.rigs.hetzner.cloud import TOKEN, Cloud, Server
 from tests.rigs.hetzner.server import StandIn, create_certificate
 
 FLOATING_IPS: Final = (f"{PUBLIC_NET}.100", f"{PUBLIC_NET}.101")
 FLOATING_NETWORK: Final = "2001:db8:f::/64"
 TOKEN_FILE: Final = "/root/token"
-_CLIENT_IPV6: Final = "2001:db8:c::1"
+_DUAL_STACK_SHOP: Final = shop.SOURCE.replace(
+    "8080))))", "8080))), family=socket.AF_INET6, dualstack_ipv6=True)"
+)
+
+
+class HetznerMachine(RoutedMachine):
+    """A machine whose public card also has an IPv6 network."""
+
+    @property
+    def ipv6_network(self) -> str:
+        return f"2001:db8:{self.number}::"
+
+    def _add_public_card(self) -> None:
+        super()._add_public_card()
+        self.lab.add_ipv6(self.space, "pub0", f"q{self.number}", self.ipv6_network)
+
+        # The client has a private address here, but is answered as if it were on the internet.
+        self.lab.run(
+            self.space,
+            f"ip rule add from {PUBLIC_NET}.0/24 table 100"
+            f" && ip route add default via {PUBLIC_NET}.254 table 100",
+        )
 
 
 class LabCloud(Cloud):
@@ -37,6 +58,7 @@ class LabCloud(Cloud):
             server = self.add_server(
                 f"server-{machine.number}",
                 public_ip=machine.public_address,
+                public_ipv6=f"{machine.ipv6_network}/64",
                 private_ip=machine.private_address,
                 mac=f"86:00:00:00:00:{machine.number:02x}",
             )
@@ -75,6 +97,7 @@ class HetznerLab(RoutedLab):
 
     def __init__(self, count: int) -> None:
         super().__init__(count, has_public_cards=True)
+        self.machines = [HetznerMachine(self, number) for number in range(1, count + 1)]
         self.cloud = LabCloud(self)
         self.comes_back = True
 
@@ -94,12 +117,10 @@ class HetznerLab(RoutedLab):
         for machine in self.machines:
             machine.put(f"/etc/ssl/certs/{name}.0", certificate.read_bytes())
             machine.put(TOKEN_FILE, f"{TOKEN}\n".encode(), 0o600)
-        shop.install(self)
+            machine.put(shop.PROGRAM, _DUAL_STACK_SHOP.encode(), 0o755)
 
         self.run(self.router, "sysctl -qw net.ipv6.conf.all.forwarding=1")
-        self._add_ipv6_link(self.client, "eth0", "pout")
-        self.run(self.client, f"ip addr add {_CLIENT_IPV6} dev eth0 nodad")
-        self.run(self.router, f"ip route add {_CLIENT_IPV6} via fe80::2 dev pout")
+        self.add_ipv6(self.client, "eth0", "pout", "2001:db8:c::")
         return self
 
     def __exit__(self, *error) -> None:
@@ -118,15 +139,22 @@ class HetznerLab(RoutedLab):
             if machine is not None:
                 self.assigned[address] = machine
             if machine is not None and machine.is_plugged_in:
-                port = f"q{machine.number}"
-                self._add_ipv6_link(machine.space, "pub0", port)
-                self.run(self.router, f"ip route add {address} via fe80::2 dev {port}")
+                self.run(self.router, f"ip route add {address} via fe80::2 dev q{machine.number}")
         return None
 
-    def _add_ipv6_link(self, space: str, card: str, port: str) -> None:
-        self.run(self.router, f"ip addr replace fe80::1/64 dev {port} nodad")
-        self.run(space, f"ip addr replace fe80::2/64 dev {card} nodad")
-        self.run(space, f"ip -6 route replace default via fe80::1 dev {card}")
+    def add_ipv6(self, space: str, card: str, port: str, network: str) -> None:
+        """Route the /64 *network* from the router's *port* to the *card* of *space*."""
+        self.run(
+            self.router,
+            f"ip addr add fe80::1/64 dev {port} nodad"
+            f" && ip route add {network}/64 via fe80::2 dev {port}",
+        )
+        self.run(
+            space,
+            f"ip addr add fe80::2/64 dev {card} nodad"
+            f" && ip addr add {network}1/64 dev {card} nodad"
+            f" && ip -6 route add default via fe80::1 dev {card}",
+        )
 
     def holder_of(self, address: str):
         """Return the machine to which the provider delivers *address*."""

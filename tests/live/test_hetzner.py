@@ -18,7 +18,7 @@ pytestmark = pytest.mark.live
 FLOATING = FLOATING_IPS[0]
 IPV6 = "2001:db8:f::7"
 ALIASES = ("10.79.0.100", "10.79.0.101")
-PATIENCE_S = 180
+PATIENCE_S = 100
 
 
 @contextmanager
@@ -53,7 +53,7 @@ def await_status(cluster, text, at=None):
 
 
 def shop_pid(machine):
-    return int(machine.run("systemctl show --value -p MainPID pcsx-app-shop").out)
+    return int(machine.run("systemctl show --value -p MainPID pcsx-app-shop-server").out)
 
 
 def partner_of(machine):
