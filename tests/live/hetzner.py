@@ -6,9 +6,11 @@ HCLOUD_ENDPOINT. The lab has no route to the internet.
 
 from __future__ import annotations
 
+import re
 import threading
 from contextlib import suppress
 from ipaddress import ip_address, ip_network
+from pathlib import Path
 from typing import Final
 
 from tests.live import shop
@@ -21,6 +23,7 @@ from tests.rigs.hetzner.server import StandIn, create_certificate
 FLOATING_IPS: Final = (f"{PUBLIC_NET}.100", f"{PUBLIC_NET}.101")
 FLOATING_NETWORK: Final = "2001:db8:f::/64"
 TOKEN_FILE: Final = "/root/token"
+_PAGE: Final = Path(__file__).parents[2] / "docs/start/rented-machines.md"
 _DUAL_STACK_SHOP: Final = shop.SOURCE.replace(
     "8080))))", "8080))), family=socket.AF_INET6, dualstack_ipv6=True)"
 )
@@ -178,8 +181,9 @@ def start_daemons(lab: HetznerLab) -> Cluster:
 def set_up(cluster: Cluster, machines) -> Ran:
     """Create a cluster of *machines* as the manual says."""
     nodes = " ".join(f"{machine.name}={machine.private_address}" for machine in machines)
-    ran = machines[0].run(
-        f"{PCSX} cluster setup prod {nodes} --cloud hetzner --profile vm <{TOKEN_FILE}"
-    )
+    (command,) = re.findall(r"(?m)^pcsx (cluster setup .*hetzner)$", _PAGE.read_text())
+    command = re.sub(r"n1=\S+ n2=\S+", nodes, command)
+
+    ran = machines[0].run(f"{PCSX} {command} --profile vm <{TOKEN_FILE}")
     cluster.pcsx("property set load-threshold=100000%")  # the host's load is not a node's
     return ran
