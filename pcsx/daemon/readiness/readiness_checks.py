@@ -328,6 +328,8 @@ class ReadinessChecks(MemberPart):
             interval_ms = QUICK_CHECK_INTERVAL_MS if is_ready else RETRY_MS
             interval_ms = min(interval_ms, self._recovery.recheck_ms(now.wall_s) or interval_ms)
             self._due_ms = min(self._full_round_ms, now.ms + interval_ms)
+            if any(result.is_perishable for result in self._check_cache.recent_results.values()):
+                self._due_ms = min(self._due_ms, self._perished_ms)
 
         clients = self._round_clients
         self._round_clients = []

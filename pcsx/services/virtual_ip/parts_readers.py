@@ -108,8 +108,9 @@ class ReaderAddress(VirtualAddress):
         yield from super().lines(values)
         yield f"group {id}-read {' '.join(members)} meta resource-stickiness={_STICKINESS}"
         attribute = readers.attribute_of(id)
+        yield f"location {id}-read-if-readable {id}-read rule -inf: not_defined {attribute}"
         yield (
-            f"location {id}-read-on-replica {id}-read rule -inf: not_defined {attribute} "
+            f"location {id}-read-on-replica {id}-read "
             f"rule {_REPLICA_SCORE}: {attribute} eq {readers.REPLICA}"
         )
 

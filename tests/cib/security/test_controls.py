@@ -83,11 +83,14 @@ def test_database_settings_need_write_access_to_the_whole_resource(resource):
 
 
 @pytest.mark.parametrize("resource", ["db", "db-server"])
-@pytest.mark.parametrize("name", ["command", "user", "env_file"])
-def test_application_parameters_need_write_access_to_the_whole_resource(resource, name):
+@pytest.mark.parametrize(
+    ("agent", "name"),
+    [("app", "command"), ("app", "user"), ("app", "env_file"), ("move-address", "via")],
+)
+def test_application_parameters_need_write_access_to_the_whole_resource(resource, agent, name):
     def prepare(tree):
         tree.find(".//*[@id='a2']").set("xpath", "//instance_attributes")
-        tree.find(".//*[@id='db-server']").set("type", "app")
+        tree.find(".//*[@id='db-server']").set("type", agent)
 
     base = CIB.edited(prepare)
     changed = with_attribute(base, resource, name, "x", "instance_attributes", of="resource")

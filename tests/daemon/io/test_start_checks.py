@@ -268,3 +268,13 @@ def test_service_is_tested_after_its_health_checks_until_something_changes(machi
     assert (tested(1), tested(2)) == (None, 105)
     assert tested(2, params=(*params, ("port", "81"))) is None
     assert tested(3, started_with=()) is None
+
+
+@pytest.mark.parametrize(("status", "kinds"), [(0, []), (1, ["faults"]), (2, ["late"])])
+def test_address_mover_that_is_refused_will_fail_but_an_outage_is_unverified(
+    machine: Machine, status, kinds
+):
+    machine.program("move-ip", f'#!/bin/sh\n[ "$1" = check ] && exit {status}\n')
+    params = (("via", f"{machine.place}/move-ip"),)
+    assert [*machine.results(("ocf", "pcsx", "move-address"), params=params)] == kinds
+    assert all(result.is_perishable for result in machine.passed.recent_results.values())

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from unittest.mock import MagicMock
 
-from pcsx.daemon.readiness.readiness_checks import ReadinessChecks
+from pcsx.daemon.readiness.readiness_checks import QUICK_CHECK_INTERVAL_MS, ReadinessChecks
 from pcsx.daemon.state.messages import OperationFinished
+from pcsx.readiness.start_checks import CheckCache, Examination
 
 
 def test_round_yields_to_a_switchover_for_a_limited_time_unless_a_client_waits():
-    checks = ReadinessChecks(*(MagicMock() for _ in range(6)))
+    checks = ReadinessChecks(*(MagicMock() for _ in range(5)))
     checks.check_soon(MagicMock(ms=0))
     for ms, task, deadline_ms in (
         (100, "monitor", 500),
@@ -21,3 +22,19 @@ def test_round_yields_to_a_switchover_for_a_limited_time_unless_a_client_waits()
         assert checks.deadline_ms == deadline_ms
     checks.request_round(MagicMock(), MagicMock(ms=3100))
     assert checks.deadline_ms == 3100
+
+
+def test_proof_of_a_token_is_repeated_at_the_quick_interval_only(monkeypatch):
+    monkeypatch.setattr(f"{ReadinessChecks.__module__}.readiness_basis", MagicMock())
+    monkeypatch.setattr(ReadinessChecks, "_config_key", lambda _: b"")
+    checks = ReadinessChecks(*(MagicMock() for _ in range(5)))
+    checks.runs = MagicMock()
+    checks.tick(MagicMock(ms=1))
+
+    lasting = Examination((), (), "", (), (), is_validated=True)
+    checks._check_cache = CheckCache(
+        {"unit": lasting, "token": lasting._replace(is_perishable=True)}
+    )
+    for ms, cached in ((5000, ["unit", "token"]), (1 + QUICK_CHECK_INTERVAL_MS, ["unit"])):
+        (effect,) = checks.tick(MagicMock(ms=ms))
+        assert [*effect.cache.recent_results] == cached

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
 from pcsx.errors import Refused
@@ -134,3 +136,11 @@ def test_update_of_a_database_keeps_what_it_omits(shell: Shell):
     assert ids(shell) == ["x-ip", "x-read-ip", "x-route", "x-server"]
     shell.must(f"{DATABASE} via=none read_via=none --update")
     assert ids(shell) == ["x-server"]
+
+
+@pytest.mark.parametrize(("primary", "replica"), [("n1", "n2"), ("n2", "n1")])
+def test_reader_prefers_a_replica_and_falls_back_to_the_primary(shell: Shell, primary, replica):
+    shell.must(f"{DATABASE} read_ip=192.0.2.8")
+    for node, value in ((primary, "primary"), (replica, "replica")):
+        shell.must(f"node attribute {node} pcsx-reads-x={value} --force")
+        assert re.search(rf"x-read-ip .*{node}", shell("simulate").out)

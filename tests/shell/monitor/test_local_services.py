@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.shell.monitor.local_services import verdict
+from pcsx.shell.monitor.local_services import replica_verdict, verdict
 
 
 def leaf(id: str, node: str = "n1", role: str = "Started", **more) -> dict:
@@ -55,3 +55,20 @@ def test_only_what_works_here_counts(promoted: bool, yes: str, no: str):
 def test_nothing_counts_without_quorum_or_before_a_fencing():
     assert verdict(state(quorate=False), "web", promoted=False) == (False, "n1 has no quorum")
     assert not verdict(state(unclean=True), "web", promoted=False)[0]
+
+
+@pytest.mark.parametrize(
+    ("here", "quorate", "is_readable"),
+    [
+        ({"serves_reads": True}, True, True),
+        ({"serves_reads": True}, False, False),
+        ({"serves_reads": True, "failed": True}, True, False),
+        ({"serves_reads": False}, True, False),
+        ({}, True, False),
+    ],
+)
+def test_only_a_current_replica_on_this_node_serves_reads(here, quorate, is_readable):
+    other = leaf("db:0", "n2", "Unpromoted", serves_reads=True)
+    clone = holder("db-clone", "promotable", other, leaf("db:1", role="Unpromoted", **here))
+    status = state(quorate=quorate) | {"resources": [clone]}
+    assert replica_verdict(status, "db-clone")[0] == is_readable
