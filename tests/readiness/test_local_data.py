@@ -1,7 +1,9 @@
 """A program with local data is never rated checked or tested, but still fails over."""
 
+from pcsx.readiness.local_data import is_data_dispensable, list_directories
 from pcsx.readiness.redaction import Redactor
 from pcsx.readiness.reports import empty_report, find_failing_starts
+from pcsx.readiness.start_checks import LocalDataFiles
 from tests.readiness.verdict_support import TESTED, verdict
 
 DATA = {"local_data": {"web": ["/var/lib/shop"]}}
@@ -31,3 +33,14 @@ def test_local_data_blocks_no_procedure_and_changes_no_placement():
 def test_limited_user_gets_the_warning_without_the_directory():
     redacted = Redactor({"web"}).redact_report(empty_report() | DATA)
     assert redacted["local_data"] == {"web": ["a directory"]}
+
+
+def test_only_none_declares_data_dispensable():
+    assert is_data_dispensable((("pcsx-data", "none"),))
+    assert not is_data_dispensable((("pcsx-data", "/var/lib/shop"),))
+
+
+def test_directory_that_a_program_has_named_cannot_control_the_terminal_or_fill_the_report():
+    evidence = {"web": LocalDataFiles("", {"/a\x1b[2J\n" + "b" * 4000: ""})}
+    (shown,) = list_directories(evidence)["web"]
+    assert shown.startswith("/a?[2J?bbb") and len(shown) < 200

@@ -25,8 +25,14 @@ from pcsx.daemon.executor.local_node import LocalNode
 from pcsx.daemon.ports.own_report import OwnReport
 from pcsx.daemon.ports.part import CibApplied, MemberPart, MessageHandler, NewsHandler
 from pcsx.daemon.state.cluster_state import ClusterState
-from pcsx.daemon.state.messages import AttributesChanged, HistoryDeleted, OperationFinished
+from pcsx.daemon.state.messages import (
+    Acknowledged,
+    AttributesChanged,
+    HistoryDeleted,
+    OperationFinished,
+)
 from pcsx.ring.port import Note, Priority
+from pcsx.services.catalog import ADAPTERS
 from pcsx.status.agent_health import FIELDS_PREFIX, stored_fields_in
 from pcsx.values import Now
 
@@ -61,6 +67,7 @@ class SuspendedStorage(MemberPart):
             AttributesChanged: self._on_attributes,
             OperationFinished: self._on_history,
             HistoryDeleted: self._on_history,
+            Acknowledged: self._on_history,  # of a cancelled monitor
         }
 
     def news_handlers(self) -> Mapping[type, NewsHandler]:
@@ -88,15 +95,23 @@ class SuspendedStorage(MemberPart):
             id: self._wait_ends_ms.get(id, now.ms + WAIT_MAX_MS) for id in self._reported
         }
 
-        # Nothing updates the report of a resource that has stopped or failed, and the recovery of
-        # the storage itself must not wait for it.
         awaited = {
             id: end_ms
             for id, end_ms in self._wait_ends_ms.items()
-            if now.ms < end_ms and self._local.history.is_running(id)
+            if now.ms < end_ms and self._is_report_current(id)
         }
         self._due_ms = min(awaited.values(), default=None)
         return self._publish({id.partition(":")[0] for id in awaited}, now)
+
+    def _is_report_current(self, id: str) -> bool:
+        """Return whether something will report the end of the suspension of *id*.
+
+        Otherwise the very operations that would end it, or recover the storage, would wait for it.
+        """
+        executor = self._local.executor
+        order = executor.active.get(id)
+        has_reporter = executor.recurring_keys(id) or (order and order.agent in ADAPTERS)
+        return bool(has_reporter) and self._local.history.is_running(id)
 
     def _publish(self, storage: set[str], now: Now) -> list[Effect]:
         users: set[str] = set()

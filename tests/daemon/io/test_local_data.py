@@ -4,6 +4,7 @@ import os
 import re
 import subprocess
 import time
+from contextlib import ExitStack
 from dataclasses import replace
 from types import SimpleNamespace
 
@@ -39,7 +40,8 @@ def search(home, monkeypatch):
         "ControlGroup": "/cgroup",
         "InactiveExitTimestampMonotonic": str(int((time.monotonic() - 1) * 1e6)),
     }
-    node = SimpleNamespace(lines=lambda _path: [], unit_properties=lambda *_: unit)
+    mounts = []
+    node = SimpleNamespace(lines=lambda _path: mounts, unit_properties=lambda *_: unit)
 
     def run(check=CHECK, activity=RUNNING, previous=None, files=()):
         descriptors = [file.fileno() for file in files]
@@ -49,6 +51,8 @@ def search(home, monkeypatch):
             (cgroup / "cgroup.procs").write_text(f"{program.pid}\n")
             return local_data.find_local_data([check], node, activity, previous or {})
 
+    run.mounts = mounts
+    run.unit = unit
     return run
 
 
@@ -107,6 +111,56 @@ def test_evidence_outlasts_a_move_but_not_its_file(home, search):
     assert directories(search(activity=Activity(), previous=evidence)) == [str(home)]
     path.unlink()
     assert not search(activity=Activity(), previous=evidence)
+
+
+def test_evidence_ends_when_the_resource_changes_or_its_directory_becomes_shared(home, search):
+    write(home / "orders")
+    evidence = search()
+    changed = replace(CHECK, params=(("directory", "/elsewhere"),))
+    assert not search(changed, activity=Activity(), previous=evidence)
+
+    search.mounts.append(f"filer:/export {home} nfs4 rw")
+    assert not search(activity=Activity(), previous=evidence)
+
+
+def test_file_system_of_a_server_that_may_be_dead_is_never_touched(home, search, monkeypatch):
+    write(home / "share/orders")
+    touched = []
+    for name in ("scandir", "lstat"):
+        real = getattr(os, name)
+        monkeypatch.setattr(os, name, lambda path, real=real: touched.append(path) or real(path))
+
+    search.mounts.append(f"filer:/export {home}/share nfs4 rw")
+    search.unit["ReadWritePaths"] = f"{home}/share"
+    assert not search()
+    assert str(home) in touched and not [path for path in touched if "shop/share" in str(path)]
+
+
+def test_open_file_is_no_local_data_if_it_is_shared_a_log_or_deleted(home, search):
+    search.mounts.append(f"filer:/export {home}/share nfs4 rw")
+    paths = [write(home / name, is_old=True) for name in ("share/db", "shop.log", "deleted")]
+    with ExitStack() as stack:
+        files = [stack.enter_context(path.open("a")) for path in paths]
+        paths[-1].unlink()
+        assert not search(files=files)
+
+
+def test_link_to_other_files_is_not_followed(home, search):
+    write(home.parent / "foreign/orders")
+    (home / "link").symlink_to(home.parent / "foreign")
+    assert not search()
+
+
+def test_unit_without_a_control_group_is_not_given_all_processes(home, search, monkeypatch):
+    write(home / "orders")
+    monkeypatch.setattr(local_data, "_CGROUP_ROOTS", (str(home.parent / "cgroup"),))
+    search.unit["ControlGroup"] = "/"
+    assert not search()
+
+
+def test_web_server_has_no_local_data(home, search):
+    write(home / "buffer")
+    assert search() and not search(replace(CHECK, agent=("systemd", "", "nginx")))
 
 
 def test_search_is_bounded(home, search, monkeypatch):

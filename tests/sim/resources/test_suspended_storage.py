@@ -8,6 +8,7 @@ from pcsx.agents import Exit
 from pcsx.cib.state.status import WAITS_FOR_STORAGE
 from pcsx.common.health import AgentHealth, Condition, critical
 from pcsx.daemon.readiness import suspended_storage, write_probes
+from pcsx.protocol import Tool
 from pcsx.services.catalog import ADAPTERS, WRITE_PROBES
 from tests.sim.agents import AgentCall, AgentModel
 from tests.sim.cluster import Cluster
@@ -148,6 +149,17 @@ def test_wait_ends_at_its_limit(monkeypatch):
     suspend(cluster, storage)
     cluster.until(lambda: "stop db" in storage.calls, 20_000)
     assert failures(cluster) == ["fail-count-db#monitor_2000"]
+
+
+@pytest.mark.parametrize(("resource", "is_awaited"), [("fs", True), ("other", False)])
+def test_agents_report_counts_only_while_a_monitor_can_withdraw_it(resource, is_awaited):
+    cluster, _ = started()
+    cluster.until(lambda: cluster.active("other") == ["n1"], 2000)
+    _, fields = critical("suspended").having(Condition.SUSPENDED).attribute_values()
+    words = (f"--name=pcsx-report-{resource}", "--private", f"--update={fields}")
+    cluster.ask(1, Tool("attrd_updater", words))
+    cluster.run(500)
+    assert (WAITS_FOR_STORAGE in attributes(cluster)) == is_awaited
 
 
 def test_node_without_quorum_stops_at_once():
