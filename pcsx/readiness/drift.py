@@ -46,11 +46,17 @@ class Drift(NamedTuple):
         if more := len(self.paths) - len(shown):
             shown.append(f"{more} more")
         verb = "is" if len(self.paths) == 1 else "are"
+
+        # Some services also compare things that are not files, such as container images.
+        if any(path.startswith("/") for path in self.paths):
+            command = f"pcsx resource copy-config {self.resource} --from {self.reference}"
+            fix = f"Copy from there with {command}"
+        else:
+            fix = "Install the same version on all nodes"
+
         return (
-            f"{listed(shown)} {verb} not the same as on {self.reference}. Copy from there with "
-            f"pcsx resource copy-config {self.resource} --from {self.reference}, or accept the "
-            "difference with "
-            f"pcsx resource meta {self.resource} {IGNORE_FILES}={accepted}"
+            f"{listed(shown)} {verb} not the same as on {self.reference}. {fix}, or accept the "
+            f"difference with pcsx resource meta {self.resource} {IGNORE_FILES}={accepted}"
         )
 
 

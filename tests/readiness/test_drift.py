@@ -55,3 +55,9 @@ def test_only_a_defect_that_another_node_lacks_is_reported():
 
     reports = {"n1": having("unused site", "no root"), "n2": having("unused site")}
     assert [*find_defects(reports)] == [("web", "n1", "no root")]
+
+
+def test_copying_is_advised_only_for_files():
+    for name, is_advised in (("/etc/web/a", True), ("image:web", False)):
+        (drift,) = find_drift({"n1": report({name: "1"}), "n2": report({name: "2"})})
+        assert ("pcsx resource copy-config web --from n1" in drift.text) == is_advised
