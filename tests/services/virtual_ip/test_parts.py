@@ -141,6 +141,9 @@ def test_update_of_a_database_keeps_what_it_omits(shell: Shell):
 @pytest.mark.parametrize(("primary", "replica"), [("n1", "n2"), ("n2", "n1")])
 def test_reader_prefers_a_replica_and_falls_back_to_the_primary(shell: Shell, primary, replica):
     shell.must(f"{DATABASE} read_ip=192.0.2.8")
+    shell.must("property set stonith-enabled=false no-quorum-policy=ignore --force")
     for node, value in ((primary, "primary"), (replica, "replica")):
         shell.must(f"node attribute {node} pcsx-reads-x={value} --force")
-        assert re.search(rf"x-read-ip .*{node}", shell("simulate").out)
+        assert re.search(
+            rf"Start +x-read-ip .*{node}", shell("simulate -S --node-up n1 --node-up n2").out
+        )
