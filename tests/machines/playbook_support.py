@@ -8,7 +8,6 @@ import shutil
 import subprocess
 from pathlib import Path
 
-from tests.machines import readme
 from tests.machines.cluster import ROOT
 from tests.machines.rig import NET, Machines
 
@@ -20,7 +19,7 @@ FILES = {"site.yml": "yaml", "templates/web.crm.j2": "jinja", "hosts.ini": "ini"
 
 
 class Site:
-    """README.md's playbook with the template and inventory of the collection's README."""
+    """The playbook, template and inventory of the collection's README."""
 
     def __init__(self, machines: Machines, package: Path, place: Path) -> None:
         self.machines = machines
@@ -29,7 +28,6 @@ class Site:
         blocks = re.findall(r"^```(\w+)\n(.*?)^```", text, re.S | re.M)
         files = {name: next(b for b in blocks if b[0] == kind)[1] for name, kind in FILES.items()}
         assert all(f"`{name}`" in text for name in files)
-        assert files["site.yml"] in readme.TEXT
         for name, content in files.items():
             (place / name).parent.mkdir(exist_ok=True)
             (place / name).write_text(content.replace("192.0.2.", f"{NET}."))

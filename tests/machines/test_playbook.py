@@ -1,4 +1,4 @@
-"""The README's playbook takes blank machines to a fenced web service, and replaces a lost one."""
+"""The collection's playbook takes blank machines to a fenced service, and replaces a lost one."""
 
 from __future__ import annotations
 

@@ -73,9 +73,12 @@ def test_readme_has_the_commands_of_the_manual():
     readme = (DOCS.parent / "README.md").read_text()
     fenced = re.findall(r"^```(\w*)\n(.*?)^```", readme, re.S | re.M)
     blocks = [block for language, block in fenced if not language]
-    install = next(at for at, block in enumerate(blocks) if "make onefile" in block)
-    lines = [line for line in "".join(blocks[install:]).splitlines() if line != "make test"]
-    assert len(lines) == 7 and [line for line in lines if line not in manual] == []
+    lines = [
+        line for line in "".join(blocks).splitlines() if line not in ("make demo", "make test")
+    ]
+
+    assert len(lines) == 5
+    assert [line for line in lines if line not in manual] == []
 
 
 def test_code_blocks_are_closed():
