@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -11,6 +12,7 @@ import pytest
 from tests.figures import Figure
 from tests.machines.cluster import Cluster
 from tests.machines.pages import PATIENCE_S, fenced_cluster, follow, section, standby_warnings
+from tests.machines.readme import ROOT
 from tests.machines.rig import NET, until
 from tests.machines.writes import NumberWriter
 
@@ -204,6 +206,30 @@ def test_the_password_is_changed_without_a_failure(cluster: Cluster, writer: Num
         assert cluster.run(f"REDISCLI_AUTH={new} redis-cli ping").strip() == "PONG"
         assert not standby_warnings(cluster)
     assert not lost_writes(cluster, writer) and primary(cluster) == node and not failures(cluster)
+
+
+def test_a_snapshot_is_restored_on_all_nodes(cluster: Cluster):
+    page = (ROOT / "docs" / f"{PAGE}.md").read_text()
+    steps = page.partition("## Back up and restore")[2].partition("\n## ")[0]
+    disable, choose, enable = re.findall(r"`(pcsx [^`]+)`", steps)
+    client = f"{CLIENT} -h {NET}.85"
+
+    cluster.run("pcsx resource move cache n2 --promoted --wait; pcsx resource clear cache")
+    wait_until_whole(cluster)
+    cluster.run(f"{client} set state saved && {client} --rdb /root/dump.rdb")
+    cluster.run(f"{client} set state newer")
+
+    cluster.run(disable)
+    cluster.run(
+        "mkdir /root/aside && mv /var/lib/redis/* /root/aside && "
+        "install -o redis -g redis /root/dump.rdb /var/lib/redis"
+    )
+    cluster.run(choose)
+    cluster.run(enable)
+
+    wait_until_whole(cluster)
+    states = cluster.machines.everywhere(f"{CLIENT} get state")
+    assert [state.out.strip() for state in states] == ["saved"] * 3
 
 
 def test_replicas_wait_for_the_last_primary_until_one_is_chosen(
