@@ -49,11 +49,11 @@ RESOURCES: Final = f"""
       <nvpair id="{AGENT}-rebuild" name="rebuild_after" value="{REBUILD_S}s"/>
       <nvpair id="{AGENT}-encryption" name="encryption" value="none"/></instance_attributes>
     <operations>
-      <op id="{AGENT}-promote" name="promote" interval="0" timeout="60s"/>
-      <op id="{AGENT}-demote" name="demote" interval="0" timeout="60s"/>
-      <op id="{AGENT}-stop" name="stop" interval="0" timeout="60s"/>
-      <op id="{AGENT}-5" name="monitor" interval="5s" timeout="60s" role="Promoted"/>
-      <op id="{AGENT}-6" name="monitor" interval="6s" timeout="60s"/></operations></primitive>
+      <op id="{AGENT}-promote" name="promote" interval="0" timeout="30s"/>
+      <op id="{AGENT}-demote" name="demote" interval="0" timeout="30s"/>
+      <op id="{AGENT}-stop" name="stop" interval="0" timeout="30s"/>
+      <op id="{AGENT}-5" name="monitor" interval="5s" timeout="30s" role="Promoted"/>
+      <op id="{AGENT}-6" name="monitor" interval="6s" timeout="30s"/></operations></primitive>
 </clone>
 <primitive id="{SERVICE}" class="ocf" provider="pcsx" type="dummy"/>
 """
@@ -112,7 +112,7 @@ class Volumes(AgentModel):
         self._handler_env[machine.id] = call.env
 
         def is_alive() -> bool:
-            return machine.boots == boots and call.child in machine.children
+            return machine.boots == boots and machine.children.get(call.child) is call.invocation
 
         def on_exit(code: int, reason: str) -> None:
             if code == OK and call.action != "monitor":
