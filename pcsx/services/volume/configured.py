@@ -7,8 +7,9 @@ from datetime import datetime
 from typing import Final, NamedTuple
 
 from pcsx.cib.document import Cib
-from pcsx.cib.edit import read
-from pcsx.cib.properties.attributes import outermost, property_of
+from pcsx.cib.edit import read, tree
+from pcsx.cib.elements import RESOURCES
+from pcsx.cib.properties.attributes import property_of
 from pcsx.services.catalog import provided_by
 from pcsx.services.model import Provides
 from pcsx.services.volume.paths import split_directories
@@ -63,7 +64,7 @@ def find_volumes(cib: Cib) -> list[ConfiguredVolume]:
         if read.agent_of(cib, id) == AGENT.key:
             params = read.every_parameter(cib, id)
             record = read_record(cib, params.get("name", ""))
-            volumes.append(ConfiguredVolume(outermost(cib, id), id, params, record))
+            volumes.append(ConfiguredVolume(service_of(cib, id), id, params, record))
     return volumes
 
 
@@ -87,16 +88,23 @@ def find_users(cib: Cib, wall: datetime) -> dict[str, list[str]]:
     return users
 
 
+def service_of(cib: Cib, id: str) -> str:
+    """Return the top-level resource that contains the resource *id*, or is it."""
+    element = tree.by_id(cib.tree, id)
+    parents = [] if element is None else [*element.iterancestors(*RESOURCES)]
+    return parents[-1].get("id", "") if parents else id
+
+
 def find_services(cib: Cib, volume: ConfiguredVolume, wall: datetime) -> list[str]:
     """Return the top-level resources that use *volume*."""
     users = find_users(cib, wall).get(volume.primitive, [])
-    return sorted({outermost(cib, id) for id in users})
+    return sorted({service_of(cib, id) for id in users})
 
 
 def list_known_ids(cib: Cib, volume: ConfiguredVolume, wall: datetime) -> set[str]:
     """Return each word by which a user may refer to *volume*, including its services' ids."""
     users = find_users(cib, wall).get(volume.primitive, [])
-    services = (outermost(cib, id) for id in users)
+    services = (service_of(cib, id) for id in users)
     return {volume.id, volume.primitive, volume.name, *users, *services}
 
 

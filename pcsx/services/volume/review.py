@@ -10,7 +10,6 @@ from pcsx.change.facts import PendingChange
 from pcsx.change.rules.deletions import likely_renames
 from pcsx.cib.edit import read
 from pcsx.cib.edit.properties import properties
-from pcsx.cib.properties.attributes import outermost
 from pcsx.errors import Finding, PcsxError, added_findings
 from pcsx.services.volume import suitability
 from pcsx.services.volume.configured import (
@@ -18,6 +17,7 @@ from pcsx.services.volume.configured import (
     find_users,
     find_volumes,
     format_size,
+    service_of,
 )
 from pcsx.services.volume.fencing import check_duplicates, check_fencing
 from pcsx.services.volume.paths import find_overlap, find_unsuitable
@@ -114,7 +114,7 @@ class VolumeReview:
                 f"{listed(cut_off)} would run without its data, because "
                 f"{listed(dropped or old.moved_in)} is on the volume {old.id}"
             )
-            service = outermost(change.new, cut_off[0])
+            service = service_of(change.new, cut_off[0])
             hint = (
                 f"To go back to plain directories, first run: pcsx volume release {old.id}\n"
                 f"To delete the service too: pcsx resource delete {service} {old.id}"
@@ -209,7 +209,7 @@ class VolumeReview:
         change = self._change
         known = set(read.resource_ids(change.base))
         users = {id for ids in self._users_after.values() for id in ids}
-        served = {outermost(change.new, id) for id in users}
+        served = {service_of(change.new, id) for id in users}
         records = properties(change.base)
 
         for id in read.groups(change.new).keys() - known - served:
