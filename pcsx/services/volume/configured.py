@@ -10,8 +10,7 @@ from pcsx.cib.document import Cib
 from pcsx.cib.edit import read, tree
 from pcsx.cib.elements import RESOURCES
 from pcsx.cib.properties.attributes import property_of
-from pcsx.services.catalog import provided_by
-from pcsx.services.model import Provides
+from pcsx.services.catalog import ADDRESS_MOVERS, ADDRESS_PARAMETERS
 from pcsx.services.volume.paths import split_directories
 from pcsx.services.volume.record import VolumeRecord, parse_record, record_name
 from pcsx.services.volume.service import AGENT
@@ -80,7 +79,7 @@ def find_users(cib: Cib, wall: datetime) -> dict[str, list[str]]:
     candidates = Candidates(cib, wall)
     users: dict[str, list[str]] = {}
     for id, resource in candidates.primitives.items():
-        if provided_by(resource.agent[2]) in (Provides.ADDRESS, Provides.NOTHING):
+        if resource.agent[2] in ADDRESS_PARAMETERS or resource.agent in ADDRESS_MOVERS:
             continue
         for partner in candidates.colocated(resource)[1:]:
             if partner.agent == AGENT.key:

@@ -1,0 +1,71 @@
+"""A node's description of its data tells different data apart, and used data from a package's."""
+
+from __future__ import annotations
+
+import socket
+import time
+
+import pytest
+
+from pcsx.agents.bundled.facts import QUESTIONS
+from pcsx.readiness.machine.facts import MachineFacts
+from pcsx.services.volume.agent import inspection
+from pcsx.services.volume.suitability import inspect_node
+
+NODE = MachineFacts("here", lambda question, about: QUESTIONS[question](about))
+
+
+def measure(path, program=""):
+    node = MachineFacts("here", lambda question, about: QUESTIONS[question](about))
+    answer = inspect_node(node, [str(path)], measured=[str(path)], program=str(program))
+    return answer["directories"][str(path)]["content"]
+
+
+def test_content_counts_but_empty_files_and_times_do_not(tmp_path):
+    assert measure(tmp_path / "missing") is None
+    (tmp_path / "leases").touch()
+    assert measure(tmp_path)["files"] == 0
+
+    digests = []
+    for text in ("a", "b", "a"):
+        (tmp_path / "db").write_text(text)
+        digests.append(measure(tmp_path)["digest"])
+    assert digests[0] == digests[2] != digests[1]
+
+
+def test_data_that_cannot_be_read_in_time_is_unknown(tmp_path, monkeypatch):
+    (tmp_path / "db").write_text("orders")
+    monkeypatch.setattr(inspection, "_MEASURING_S", -1)
+    content = measure(tmp_path, tmp_path)
+    assert (content["is_complete"], content["digest"], content["is_untouched"]) == (
+        False,
+        "",
+        False,
+    )
+
+
+@pytest.mark.parametrize(
+    ("created_s", "has_package", "is_untouched"),
+    [(-5, True, True), (-5, False, False), (-120, True, False)],
+)
+def test_only_files_from_the_installation_are_untouched(
+    tmp_path, monkeypatch, created_s, has_package, is_untouched
+):
+    (tmp_path / "db").write_text("system tables")
+    monkeypatch.setattr(inspection, "_read_output", lambda *_: str(int(time.time()) + created_s))
+    assert measure(tmp_path, tmp_path if has_package else "")["is_untouched"] is is_untouched
+
+
+def test_directory_that_is_newer_than_its_package_is_not_from_it(tmp_path):
+    (tmp_path / "db").write_text("copied from the old server")
+    assert not measure(tmp_path, "/bin/sh")["is_untouched"]
+
+
+def test_numbers_of_other_drbd_resources_and_servers_are_in_use(monkeypatch):
+    dump = '<device minor="100">/dev/drbd100</device><address family="ipv4" port="7800">'
+    monkeypatch.setattr(inspection, "_read_output", lambda *_: dump)
+    with socket.socket(type=socket.SOCK_DGRAM) as server:
+        server.bind(("127.0.0.1", 0))
+        answer = inspect_node(NODE, [])
+        assert {7800, server.getsockname()[1]} <= {*answer["ports"]}
+    assert 100 in answer["minors"]

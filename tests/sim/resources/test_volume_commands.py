@@ -1,0 +1,145 @@
+"""`pcsx volume` on a simulated cluster, whose nodes run the real agent."""
+
+import json
+
+import pytest
+
+from pcsx.errors import Failed
+from pcsx.services.databases.handover import AgentCaller
+from pcsx.services.volume.configured import find_volumes
+from tests.sim import volumes as model
+from tests.sim.cluster import Cluster
+from tests.sim.configurations import POWER
+
+INSPECTION = {
+    "directories": {"/var/lib": {"free_bytes": 1 << 40, "originals": []}},
+    "free_bytes": 1 << 40,
+    "images": {},
+}
+
+
+@pytest.fixture
+def volumes(monkeypatch):
+    """A volume with the primary n1, the standby n2 and the spare n3."""
+    for module in ("suitability", "commands.status", "commands.release"):
+        monkeypatch.setattr(f"pcsx.services.volume.{module}.inspect_node", lambda *_: INSPECTION)
+
+    cluster = Cluster(1, 3, resources=POWER + model.RESOURCES, constraints=model.CONSTRAINTS)
+    volumes = model.Volumes(cluster)
+    cluster.boot()
+    cluster.until(lambda: cluster.at_rest() and not volumes.shortfall(), 120_000, 500)
+    cluster.run(12_000)
+    return volumes
+
+
+def test_status_and_metrics_show_the_copies(volumes, typed):
+    volumes.cluster.switch_off(volumes.cluster.machines[2])
+    volumes.cluster.run(15_000)
+
+    ran = typed(volumes.cluster, 1, "volume status shop --json")
+    (volume,) = json.loads(ran.out)["data"]["volumes"]
+    copies = [(row["role"], row["is_current"]) for row in volume["nodes"]]
+    assert copies == [("primary", True), ("standby", False), ("spare", False)]
+
+    metrics = typed(volumes.cluster, 1, "metrics").out
+    assert 'pcsx_volume_current_copies{resource="shop-volume"} 1' in metrics
+    assert f'pcsx_volume_free_bytes{{resource="shop-volume"}} {volume["free_bytes"]}' in metrics
+
+
+def test_refused_move_and_drain_say_how_to_bring_a_copy(volumes, typed):
+    cluster = volumes.cluster
+    advice = "volume relocate shop-data n3 --wait"
+    assert advice in typed(cluster, 1, "resource move shop n3").err
+    assert advice in typed(cluster, 1, "resource move shop-data n3 --promoted").err
+
+    assert typed(cluster, 1, "node standby n2 --wait").status == 0
+    assert advice in typed(cluster, 1, "node drain n1").err
+
+    assert typed(cluster, 1, advice).status == 0
+    assert volumes.record().current == {"n1", "n3"}
+    ran = typed(cluster, 1, "resource move shop n3")
+    assert (ran.status, cluster.active("shop")) == (0, ["n3"]), ran.err
+
+
+def test_stale_copy_is_promoted_only_if_the_loss_is_accepted(volumes, typed):
+    cluster = volumes.cluster
+    assert "nothing needs to be forced" in typed(cluster, 2, "volume promote n2 --accept-loss").err
+
+    volumes.drbd.is_link_cut = True
+    cluster.run(6000)
+    cluster.switch_off(cluster.machines[1])
+    cluster.faults.fence_reboots = 0.0
+    cluster.run(60_000)
+    assert "pcsx volume promote shop-data n2" in typed(cluster, 2, "status").out
+    assert "no copy" in typed(cluster, 2, "volume promote n3 --accept-loss").err
+
+    ran = typed(cluster, 2, "volume promote n2 --force")
+    cluster.run(20_000)
+    assert "would be lost" in ran.out and cluster.active("shop") == []
+
+    volumes.acknowledged.clear()
+    assert typed(cluster, 2, f"volume promote {model.NAME} n2 --accept-loss --wait").status == 0
+    cluster.until(lambda: cluster.active("shop") == ["n2"], 20_000)
+
+
+def record_steps(monkeypatch, volumes, hook=lambda action: None):
+    """Return a list that gets each step of a release, with what is running at that time."""
+    steps = []
+
+    def call(_caller, action, node, _limit_s=0):
+        is_mounted = bool(volumes.files[1].mounts)
+        steps.append((action, node, volumes.cluster.active("shop"), is_mounted))
+        hook(action)
+        return {"rc": 0, "status": 0}
+
+    monkeypatch.setattr(AgentCaller, "call", call)
+    return steps
+
+
+def configured_volumes(cluster):
+    return find_volumes(cluster.machines[1].member.cluster_state.ledger.replica.cib)
+
+
+def test_release_copies_while_the_service_is_stopped_and_then_confines_it(
+    volumes, typed, monkeypatch
+):
+    cluster = volumes.cluster
+    steps = record_steps(
+        monkeypatch, volumes, lambda _: cluster.judge.services.more_shortfalls.clear()
+    )
+    monkeypatch.setattr(volumes, "_tick", lambda: None)
+
+    ran = typed(cluster, 3, "volume release")
+
+    assert ran.status == 0, ran.err
+    assert steps == [
+        ("release-copy", "n1", [], True),
+        ("release-finish", "n1", [], False),
+        ("release-unseal", "n2", [], False),
+        ("release-unseal", "n3", [], False),
+    ]
+    assert (configured_volumes(cluster), volumes.record()) == ([], None)
+    assert cluster.active("shop") == ["n1"]
+    assert typed(cluster, 3, "resource move shop n2").status
+
+
+def test_failed_release_starts_the_service_on_the_volume_again(volumes, typed, monkeypatch):
+    def fail(action):
+        if action == "release-finish":
+            raise Failed("the disk has failed")
+
+    record_steps(monkeypatch, volumes, fail)
+    assert typed(volumes.cluster, 3, "volume release").status
+    volumes.cluster.until(
+        lambda: volumes.cluster.active("shop") and not volumes.shortfall(), 60_000
+    )
+
+
+def test_release_is_abandoned_if_the_service_may_have_written_again(volumes, typed, monkeypatch):
+    def enable(action):
+        if action == "release-copy":
+            assert typed(volumes.cluster, 2, "resource enable shop").status == 0
+
+    record_steps(monkeypatch, volumes, enable)
+    assert "enabled during the release" in typed(volumes.cluster, 3, "volume release").err
+    assert configured_volumes(volumes.cluster)
