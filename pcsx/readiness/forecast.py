@@ -46,8 +46,9 @@ from pcsx.readiness.model import (
     TakeoverGroup,
 )
 from pcsx.readiness.parts import Part, is_healthy, is_stuck, list_parts, planned_node, should_run
+from pcsx.services.catalog import VOLUME_AGENTS
 from pcsx.text.listing import listed
-from pcsx.values import score_of
+from pcsx.values import parse_score, score_of
 
 DOWN_MAX: Final = 20
 """The maximum number of services listed for one node."""
@@ -338,6 +339,7 @@ class LossForecaster:
             roles = [part for part in parts if part.is_promoted] or parts
             active_nodes = sorted({node for part in roles for node in self._running[part]})
             allowed = {node.name for rsc in placed for node in candidates.allowed_nodes(rsc)}
+            allowed -= self._find_nodes_without_data(candidates, placed)
             barred = {name: bars[service, name] for name in available if (service, name) in bars}
             others = sorted(allowed & available - {*active_nodes})
             self.barred += (barred[name] for name in others if name in barred)
@@ -351,6 +353,20 @@ class LossForecaster:
             if ids != [service]:
                 members[service] = ids
         return takeover_groups(services_by_nodes), members
+
+    def _find_nodes_without_data(self, candidates: Candidates, placed: list[Primitive]) -> set[str]:
+        """Return the nodes that cannot promote a volume that the primitives *placed* follow.
+
+        A spare passes all checks, and so would hide a fault of the only real standby.
+        """
+        partners = (partner for rsc in placed for partner in candidates.colocated(rsc)[1:])
+        volumes = {partner.base_id for partner in partners if partner.agent in VOLUME_AGENTS}
+        return {
+            node.name
+            for node in self.work.nodes
+            for id in volumes
+            if (parse_score(node.attrs.get(f"master-{id}", "0")) or 0) <= 0
+        }
 
     def list_dead_links(self) -> list[DeadLink]:
         """Return one failing network health check for each service and node that has any."""

@@ -59,10 +59,7 @@ def check_move(
         raise Failed(f"'{id}' would not run on any other node", f"pcsx why {id}")
     node = node or nodes[0]
     if node not in nodes:
-        from pcsx.status.services import advise_move  # slow to load
-
-        if advice := advise_move(cib, wall, id, node):
-            raise Failed(f"'{id}' cannot run on {node} yet", advice)
+        require_data_on(cib, id, node, wall)
 
         # The resource may follow a primary, whose move is what the scheduler refuses.
         reasons = schedule(moved, wall).reasons
@@ -80,6 +77,14 @@ def check_move(
             f"To keep it there, run pcsx resource move {id} {node} --keep-constraint, or set "
             "resource-stickiness on the resource.",
         )
+
+
+def require_data_on(cib: Cib, id: str, node: str, wall: datetime) -> None:
+    """Raise an error with the next step, if the data of *id* has yet to be brought to *node*."""
+    from pcsx.status.services import advise_move  # slow to load
+
+    if advice := advise_move(cib, wall, id, node):
+        raise Failed(f"'{id}' cannot move to {node} yet", advice)
 
 
 def _describe_placement(nodes: Collection[str]) -> str:

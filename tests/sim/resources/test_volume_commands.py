@@ -8,8 +8,8 @@ from pcsx.errors import Failed
 from pcsx.services.databases.handover import AgentCaller
 from pcsx.services.volume.configured import find_volumes
 from tests.sim import volumes as model
-from tests.sim.cluster import Cluster
 from tests.sim.configurations import POWER
+from tests.sim.planning import Planning
 
 INSPECTION = {
     "directories": {"/var/lib": {"free_bytes": 1 << 40, "originals": []}},
@@ -24,7 +24,7 @@ def volumes(monkeypatch):
     for module in ("suitability", "commands.status", "commands.release"):
         monkeypatch.setattr(f"pcsx.services.volume.{module}.inspect_node", lambda *_: INSPECTION)
 
-    cluster = Cluster(1, 3, resources=POWER + model.RESOURCES, constraints=model.CONSTRAINTS)
+    cluster = Planning(1, 3, resources=POWER + model.RESOURCES, constraints=model.CONSTRAINTS)
     volumes = model.Volumes(cluster)
     cluster.boot()
     cluster.until(lambda: cluster.at_rest() and not volumes.shortfall(), 120_000, 500)
@@ -46,6 +46,17 @@ def test_status_and_metrics_show_the_copies(volumes, typed):
     assert f'pcsx_volume_free_bytes{{resource="shop-volume"}} {volume["free_bytes"]}' in metrics
 
 
+def test_spare_is_no_standby_and_a_drill_leaves_it_out(volumes, typed):
+    status = json.loads(typed(volumes.cluster, 1, "status --json").out)["data"]
+    for service in status["reserve"]["services"]:
+        assert [standby["node"] for standby in service["standbys"]] == ["n2"]
+    assert len(status["reserve"]["services"]) == 2
+
+    plan = typed(volumes.cluster, 1, "drill --dry-run")
+    assert "to n2" in plan.out and "to n3" not in plan.out, plan
+
+
+@pytest.mark.slow
 def test_refused_move_and_drain_say_how_to_bring_a_copy(volumes, typed):
     cluster = volumes.cluster
     advice = "volume relocate shop-data n3 --wait"
@@ -123,6 +134,7 @@ def test_release_copies_while_the_service_is_stopped_and_then_confines_it(
     assert typed(cluster, 3, "resource move shop n2").status
 
 
+@pytest.mark.slow
 def test_failed_release_starts_the_service_on_the_volume_again(volumes, typed, monkeypatch):
     def fail(action):
         if action == "release-finish":

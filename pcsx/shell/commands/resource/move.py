@@ -127,6 +127,10 @@ def move(run: Run, words: list[str]) -> None:
             back=remove_constraint,
             wall=datetime.now(UTC),
         )
+    elif is_checked and node and _role(run) == "Promoted":
+        from pcsx.shell.preview.placement import require_data_on
+
+        require_data_on(run.cib(), id, node, datetime.now(UTC))
     _guard_move(run, add_constraint, node)
 
     if run.flag("dry-run"):
