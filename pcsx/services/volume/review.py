@@ -21,7 +21,7 @@ from pcsx.services.volume.configured import (
 )
 from pcsx.services.volume.fencing import check_duplicates, check_fencing
 from pcsx.services.volume.paths import find_overlap, find_unsuitable
-from pcsx.services.volume.record import record_name
+from pcsx.services.volume.record import parse_record, record_name
 from pcsx.services.volume.settings import VolumeSettings, storage_directory
 from pcsx.text.listing import listed
 
@@ -210,7 +210,11 @@ class VolumeReview:
         known = set(read.resource_ids(change.base))
         users = {id for ids in self._users_after.values() for id in ids}
         served = {service_of(change.new, id) for id in users}
-        records = properties(change.base)
+        records = [
+            name
+            for name, text in properties(change.base).items()
+            if (parsed := parse_record(text)) and parsed.directories
+        ]
 
         for id in read.groups(change.new).keys() - known - served:
             # The recipe names a volume after its service.

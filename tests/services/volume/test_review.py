@@ -65,7 +65,10 @@ def test_configuration_from_before_the_volume_is_refused(site):
     assert "volume release" in site.refused("configure load replace", saved)
 
     assert "data.img on n1 and n2" in site("resource delete shop shop-data").err
-    assert "former volume" in site.refused("configure load replace", saved)
+    errors = site.refused("configure load replace", saved)
+    assert "former volume" in errors
+
+    site.must(errors.partition("deleted it, run: pcsx ")[2], f"configure load replace {saved}")
 
 
 def test_released_volume_does_not_come_back(mirrored):

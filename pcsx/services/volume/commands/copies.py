@@ -105,8 +105,13 @@ def relocate(run: Run, words: list[str]) -> None:
         # The standby's copy would be given up while it is the only good one.
         raise Failed(f"the copy on {primary} is still being resynchronized", _STATUS_HINT)
 
-    _check_room(run, volume, node)
-    run.change(lambda cib: _with_request(cib, volume, node, COPY_REQUEST))
+    state = instances[node].state
+    if state and state["resync_percent"] is not None:  # a request would start that over
+        run.mark_no_change()
+        run.note(f"{node} already has {state['resync_percent']}% of a copy.")
+    else:
+        _check_room(run, volume, node)
+        run.change(lambda cib: _with_request(cib, volume, node, COPY_REQUEST))
 
     def has_copy(instances: Instances) -> bool:
         return node in instances and instances[node].is_current
