@@ -104,10 +104,22 @@ def test_disabled_job_misses_nothing(cluster: Cluster):
 
 def test_failed_run_is_reported_until_it_is_cleared(cluster: Cluster):
     cluster.pcsx(f"recipe app tick 'command=echo broken; exit 3' {NEVER_SOON} --update --wait")
+    for machine in cluster.lab.machines:
+        machine.put("/opt/page", b"#!/bin/sh\ncat >> /rig/alerts\n", 0o755)
+    cluster.pcsx(
+        "alert create id=page path=pcsx:mail options sendmail=/opt/page to=ops@example.com"
+    )
+
+    def is_alerted() -> bool:
+        files = (machine.place / "share/alerts" for machine in cluster.lab.machines)
+        return any("tick: the run of" in file.read_text() for file in files if file.exists())
+
     ran = cluster.pcsx("job run tick --wait", check=False)
     assert ran.status and "exit status 3" in ran.err
     assert "job-failed" in problem_kinds(cluster) and "broken" in cluster.pcsx("logs tick").out
 
+    until(is_alerted, 120, "the alert", 0.5)
+    cluster.pcsx("alert delete page")
     cluster.pcsx("job clear tick")
     assert not [kind for kind in problem_kinds(cluster) if kind.startswith("job-")]
 
@@ -137,6 +149,25 @@ def test_run_outlasts_a_restart_of_the_daemon(cluster: Cluster):
     cluster.wait_online(2)
     until(lambda: results(cluster, "tick")[-1] == "succeeded", 60, "the result", 0.5)
     cluster.pcsx("property set maintenance-mode=false --wait")
+
+
+def test_active_job_is_not_renamed(cluster: Cluster):
+    ran = cluster.pcsx("configure rename tick-server tock", check=False)
+    assert ran.status and "tick-server" in ran.err
+
+
+def test_run_is_ended_without_quorum_and_reported_afterwards(cluster: Cluster):
+    host = begin_waiting_run(cluster, "tick")
+    other = other_than(cluster, host)
+    other.power_off()
+    until(lambda: host.run("pgrep -x waits", check=False).status, 90, "the run ends", 0.5)
+
+    other.power_on()
+    cluster.start(other)
+    cluster.wait_online(2, 120)
+    until(lambda: results(cluster, "tick")[-1] == "interrupted", 90, "the report", 0.5)
+    cluster.settle()
+    cluster.pcsx("job clear tick")
 
 
 def test_run_that_outlasts_the_limit_is_cut_short(cluster: Cluster):

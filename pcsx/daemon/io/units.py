@@ -291,7 +291,8 @@ class Units:
             elapsed_ms = self._clock_ms() - began_ms
             has_exited = await bus.property(path, UNIT, "SubState") == "exited"
             if not is_stopping and (has_exited or elapsed_ms >= timeout_ms / 2):
-                await bus.call(MANAGER_PATH, MANAGER, "StopUnit", "ss", service, "replace")
+                with contextlib.suppress(DbusError):  # its state decides, not this request
+                    await bus.call(MANAGER_PATH, MANAGER, "StopUnit", "ss", service, "replace")
                 is_stopping = True
             if elapsed_ms >= timeout_ms * 3 / 4:
                 with contextlib.suppress(DbusError):  # it has just exited

@@ -15,6 +15,7 @@ from pcsx.common.releases import SCHEDULED_JOBS
 from pcsx.errors import Finding, PcsxError
 from pcsx.readiness.machine import unit_stops
 from pcsx.readiness.machine.facts import MachineFacts
+from pcsx.services.compose.launchers import find_unit_launch, read_unit
 from pcsx.services.job.config import PARAMETERS, SCHEDULE_PARAMETERS, Job, TimerSettings
 from pcsx.services.job.service import JOB_AGENT
 from pcsx.services.recipes.part import Gathered, RecipePart
@@ -51,6 +52,8 @@ class ScheduledJob(RecipePart):
             return {}, []
 
         timezone, findings = _choose_timezone(values, cib, nodes)
+        if values["unit"]:
+            findings += _check_containers(values["unit"], nodes)
         return {"is_job": "true", "job_timezone": timezone}, findings
 
     def derive(self, values: Values) -> Values:
@@ -172,6 +175,19 @@ def _find_reason_for_plain_timer(
             if settings is not None and not settings.is_recurring:
                 return "it does not start a service repeatedly"
     return ""
+
+
+def _check_containers(timer: str, nodes: Sequence[MachineFacts]) -> list[Finding]:
+    """Warn if the service of *timer* starts a container, which a stop of the job would not end."""
+    for node in nodes:
+        with suppress(PcsxError):  # the survey reports a node that does not respond
+            settings = TimerSettings.parse(node.query("timer", timer).out)
+            if settings is None:
+                continue
+            if launch := find_unit_launch(node, read_unit(node, settings.service)):
+                text = launch.describe(settings.service)
+                return [Finding.warning("recipe-value", "unit", text)]
+    return []
 
 
 def _choose_timezone(

@@ -210,6 +210,9 @@ class RecipeRun:
         run = self._run
         if not (self._recipe.may_keep_local_data and self._is_live_service and run.changed):
             return
+        # The nodes never search a job's files, and a directory that it names is usually another's.
+        if self._values.get("is_job"):
+            return
 
         has_run = run.wait_s is not None and not run.flag("dry-run")
         if has_run and (findings := local_data_findings(names)):

@@ -85,7 +85,13 @@ def test_database_settings_need_write_access_to_the_whole_resource(resource):
 @pytest.mark.parametrize("resource", ["db", "db-server"])
 @pytest.mark.parametrize(
     ("agent", "name"),
-    [("app", "command"), ("app", "user"), ("app", "env_file"), ("move-address", "via")],
+    [
+        ("app", "command"),
+        ("app", "user"),
+        ("app", "env_file"),
+        ("job", "command"),
+        ("move-address", "via"),
+    ],
 )
 def test_application_parameters_need_write_access_to_the_whole_resource(resource, agent, name):
     def prepare(tree):

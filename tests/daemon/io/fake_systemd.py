@@ -161,6 +161,8 @@ class FakeManager:
                 value = {
                     "LoadState": self.loads.get(unit or "", "loaded" if unit else "not-found"),
                     "KillMode": "control-group",
+                    "SubState": "start",
+                    "Unit": (unit or "").replace(".timer", ".service"),
                     "ActiveState": self.units.get(unit or "", "inactive"),
                     "ExecMainStatus": 3 if unit in self.fails else 0,
                     "Result": "exit-code" if unit in self.fails else "success",

@@ -205,6 +205,17 @@ def test_a_stop_waits_for_processes_that_systemd_could_not_kill(tmp_path: Path):
     with_rig(tmp_path, body, web="active")
 
 
+def test_stop_of_a_timer_ends_its_job(tmp_path: Path):
+    async def body(rig: Rig) -> None:
+        rig.manager.units["web.timer"] = "active"
+        task = UnitTask("web.timer", "stop")
+        rig.units.spawn(1, Invocation(("helper",), (), b"", 2000, task))
+        await rig.exits.get()
+        assert rig.manager.units == {"web.timer": "inactive", "web.service": "inactive"}
+
+    with_rig(tmp_path, body, web="activating")
+
+
 def test_a_stop_that_waits_for_our_end_is_asked_for_without_the_order(tmp_path: Path):
     """The stop was asked for just before systemd began to stop this daemon."""
 

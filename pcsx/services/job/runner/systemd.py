@@ -4,27 +4,35 @@ from __future__ import annotations
 
 import os
 import subprocess
+import time
 from pathlib import Path
 from typing import Final
 
 from pcsx.services.ocf.call import ActionFailed
 
 UNIT_DIRECTORY: Final = Path("/run/systemd/system")
+_RETRY_S: Final = 10.0
 
 
 def systemctl(*arguments: str, check: bool = True) -> str:
-    """Return the output of systemctl. With *check*, raise `ActionFailed` if it fails."""
-    result = subprocess.run(
-        ["systemctl", *arguments],
-        env=os.environ | {"LC_ALL": "C"},
-        capture_output=True,
-        text=True,
-        check=False,
-    )
-    if check and result.returncode:
-        reason = " ".join(result.stderr.split()) or f"exit status {result.returncode}"
-        raise ActionFailed(f"systemctl {arguments[0]} failed ({reason})")
-    return result.stdout
+    """Return the output of systemctl. With *check*, retry and then raise `ActionFailed`."""
+    # systemd does not answer while it is executed again, and a failed stop would fence the node.
+    deadline_s = time.monotonic() + _RETRY_S
+    while True:
+        result = subprocess.run(
+            ["systemctl", *arguments],
+            env=os.environ | {"LC_ALL": "C"},
+            capture_output=True,
+            text=True,
+            check=False,
+        )
+        if not (check and result.returncode):
+            return result.stdout
+
+        if time.monotonic() >= deadline_s:
+            reason = " ".join(result.stderr.split()) or f"exit status {result.returncode}"
+            raise ActionFailed(f"systemctl {arguments[0]} failed ({reason})")
+        time.sleep(_RETRY_S / 20)
 
 
 def read_properties(unit: str, *names: str) -> dict[str, str]:
