@@ -24,6 +24,7 @@ DEFAULT_OCF_ROOT: Final = "/usr/lib/ocf"
 UNIT_DIRS: Final = (
     "/etc/systemd/system",
     "/run/systemd/system",
+    "/run/systemd/generator",  # such as the units of Quadlet
     "/usr/local/lib/systemd/system",
     "/usr/lib/systemd/system",
     "/lib/systemd/system",

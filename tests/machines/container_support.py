@@ -83,7 +83,11 @@ _SETUP: Final = r"""#!/bin/sh -e
 # The argument is the storage driver. User-mode Linux has iptables, but no nftables for IP.
 update-alternatives --quiet --set iptables /usr/sbin/iptables-legacy
 update-alternatives --quiet --set ip6tables /usr/sbin/ip6tables-legacy
-mkdir -p /etc/docker /etc/containers
+mkdir -p /etc/docker /etc/containers /etc/systemd/system/docker.service.d
+# Docker's policy would otherwise drop the clients of Podman's containers.
+printf '[Service]\nExecStartPost=iptables -P FORWARD ACCEPT\n' \
+    >/etc/systemd/system/docker.service.d/forward.conf
+systemctl daemon-reload
 cat >/etc/docker/daemon.json <<EOF
 {"storage-driver": "$(echo "$1" | sed s/overlay/overlay2/)",
  "default-ulimits": {"nofile": {"Name": "nofile", "Hard": 1024, "Soft": 1024}}}

@@ -13,7 +13,7 @@ from tests.machines.container_support import FILE, container_cluster, install_en
 from tests.machines.rig import until
 from tests.machines.scenario import PATIENCE_S
 
-pytestmark = [pytest.mark.live, pytest.mark.timeout(3600)]
+pytestmark = pytest.mark.live
 
 COMPOSE = {"docker": f"docker compose -f {FILE}", "podman": f"podman-compose -f {FILE}"}
 

@@ -14,6 +14,7 @@ from pcsx.readiness.machine.needs import is_within
 
 _VOLATILE_DIRECTORIES: Final = re.compile(
     r"/(run|tmp|dev|proc|sys|var/(run|lock|tmp|log|cache|crash|lib/systemd))(/|$)"
+    r"|/var/lib/containers/storage(?!/volumes/.)"
 )
 _DISPENSABLE_DIRECTORY: Final = re.compile(r"\.?(logs?|caches?|te?mp)|.*[-_]cache_*|__pycache__")
 _DISPENSABLE_FILE: Final = re.compile(

@@ -41,22 +41,22 @@ class ContainerLaunch(NamedTuple):
     script: str = ""
     compose_file: str = ""
 
-    def describe(self, subject: str) -> str:
-        """Return the danger, for a *subject* such as "the command"."""
+    @property
+    def text(self) -> str:
+        """The danger, and the form that is safe."""
         place = f" in {self.script}" if self.script else ""
         return (
-            f"{subject} starts a container with {self.command}{place}. "
-            "It can outlive a stop or return at boot, and then run twice"
+            f"it starts a container with {self.command}{place}, which could then run on two nodes. "
+            f"{self._suggest_alternative()}"
         )
 
-    @property
-    def alternative(self) -> str:
-        """The form that is safe."""
+    def _suggest_alternative(self) -> str:
         if "compose" in self.command:
-            return f"Use compose={self.compose_file or 'FILE'} in the recipe app instead."
-        text = "Put the container into a Compose file, and use compose=FILE in the recipe app."
+            return f"Use compose={self.compose_file or 'FILE'} in the recipe app instead"
+
+        text = "Put it in a Compose file for the recipe app's compose="
         if self.command.startswith("podman"):
-            text += " Or use podman run --rm --cgroups=split, or a Quadlet .container unit."
+            text += ", or use podman run --cgroups=split or a Quadlet .container unit"
         return text
 
 

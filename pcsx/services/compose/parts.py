@@ -85,6 +85,7 @@ class ComposeStack(RecipePart):
             "agent": f"{':'.join(COMPOSE_AGENT)} params {pairs}",
             "start_s": str(_START_S + data.copy_s),
             "stop_s": str(stack.stop_s + _STOP_MARGIN_S),
+            "is_data_listed": "true",
             "first_node": data.first_node,
             "first_until": f"{datetime.now(UTC) + _ADOPTION:%Y-%m-%dT%H:%M:%SZ}",
         }
@@ -129,15 +130,15 @@ def _judge_launcher(name: str, values: Values, node: MachineFacts) -> Finding | 
 
     if launch is None:
         return None
-    if values["schedule"]:
+    if values.get("is_job"):
         text = (
             f"the job starts a container with {launch.command}, which keeps running if the job is "
             "cut short, and can then overlap the next run. podman run --cgroups=split prevents that"
         )
         return Finding.warning("recipe-value", name, text)
 
-    text = launch.describe(f"the {name}")
-    return Finding.error("recipe-value", name, text, hint=launch.alternative, force="recipe-value")
+    text = f"the {name} is unsafe, because {launch.text}"
+    return Finding.error("recipe-value", name, text, force="recipe-value")
 
 
 def _check_values(values: Values) -> None:

@@ -88,7 +88,7 @@ def _find_stack_inputs(params: Mapping[str, str], node: MachineFacts) -> Service
         return ServiceInputs(files)
 
     versions = {f"image:{name}": image.digest for name, image in inspection.images.items()}
-    # Docker Compose does not say which files a service's variables have come from.
+    # The variables can also come from files that Compose does not list, such as included ones.
     versions |= {f"environment:{service.name}": service.digest for service in stack.services}
     return ServiceInputs(
         files=(*files, *stack.files, *list_config_mounts(stack, node)),
@@ -134,7 +134,7 @@ def _unmet_by_launcher(
         launch = launchers.find_unit_launch(node, unit)
 
     if launch := launch or launchers.find_running_launch(node, unit):
-        yield Unmet(f"{launch.describe('it')}. {launch.alternative}", is_risk=True)
+        yield Unmet(launch.text, is_risk=True)
 
 
 def _find_podman_inputs(unit: Mapping[str, str]) -> ServiceInputs:

@@ -214,10 +214,11 @@ class RecipeRun:
         if self._values.get("is_job"):
             return
 
+        is_data_known = self._values.get("data") or self._values.get("is_data_listed")
         has_run = run.wait_s is not None and not run.flag("dry-run")
         if has_run and (findings := local_data_findings(names)):
             run.judge(findings)
-        elif is_new and not self._values.get("data") and len(self._survey.node_names) > 1:
+        elif is_new and not is_data_known and len(self._survey.node_names) > 1:
             directories = self._survey.collect(partial(find_state_directories, self._values))
             if warning := warn_of_likely_data(self._values, directories):
                 run.judge([warning])

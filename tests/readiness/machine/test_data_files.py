@@ -38,6 +38,7 @@ def test_written_file_is_data(path):
         "/opt/shop/access_log",
         "/opt/shop/shop.pid",
         "/root/.cache/shop/index",
+        "/var/lib/containers/storage/db.sql",
     ],
 )
 def test_log_cache_or_runtime_file_is_not_data(path):

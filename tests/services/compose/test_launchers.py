@@ -40,7 +40,7 @@ def launch_of(command):
 def test_launch_is_found(command, expected):
     launch = launch_of(command)
     assert launch.command == expected
-    assert "hunter22" not in launch.describe("it")
+    assert "hunter22" not in launch.text
 
 
 @pytest.mark.parametrize(
@@ -59,4 +59,4 @@ def test_other_commands_are_accepted(command):
 
 
 def test_alternative_names_the_compose_file():
-    assert "compose=/srv/shop/docker-compose.yml " in launch_of("docker-compose up").alternative
+    assert "compose=/srv/shop/docker-compose.yml " in launch_of("docker-compose up").text

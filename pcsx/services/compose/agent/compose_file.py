@@ -44,7 +44,7 @@ class ComposeFile:
             raise ValueError(f"images refers to the service {unknown[0]}, which the stack lacks")
 
         services = tuple(self._read_service(name) for name in sorted(self._services))
-        return Stack(self._project, services, tuple(sorted(set(self._list_files()))))
+        return Stack(self._project, services, tuple(sorted(set(self.list_files()))))
 
     def list_variables(self) -> list[tuple[str, str]]:
         """Return the name and value of each variable, so that passwords can be masked."""
@@ -129,7 +129,8 @@ class ComposeFile:
         default_name = source if external else f"{self._project}_{source}"
         return StackMount("volume", name or default_name, target, is_writable)
 
-    def _list_files(self) -> Iterator[str]:
+    def list_files(self) -> Iterator[str]:
+        """Yield the files of variables, secrets and configs that the services read."""
         for definition in self._services.values():
             for entry in _entries(definition.get("env_file")):
                 if _section(entry).get("required", True):

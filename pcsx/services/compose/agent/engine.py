@@ -16,7 +16,7 @@ from typing import Final, NamedTuple, NotRequired, TypedDict, TypeVar
 
 from pcsx.services.compose.agent.compose_file import ComposeFile, default_project
 from pcsx.services.compose.agent.containers import PROJECT_LABEL, ContainerJson, StackContainer
-from pcsx.services.compose.agent.processes import kill_tree
+from pcsx.services.compose.agent.processes import is_daemon_running, kill_tree
 from pcsx.services.compose.config import DOCKER, StackSettings
 from pcsx.services.compose.config_stack import LocalImage, Stack, StackFault
 from pcsx.services.ocf.call import NOT_INSTALLED, ActionFailed
@@ -140,6 +140,8 @@ class Engine:
     def call(self, *words: str) -> str:
         """Return the output of a command of the engine, or raise `EngineError`."""
         output = self.attempt(*words)
+        if output.status and self.name == DOCKER and not is_daemon_running():
+            raise EngineError("Docker is not running")
         if output.status:
             raise EngineError(f"{self.name} {words[0]} failed with {output.error}")
         return output.out
@@ -191,6 +193,20 @@ class Engine:
             return file.read_stack(), file.list_variables()
         except ValueError as error:
             raise CannotRun(StackFault("invalid", f"in {settings.files[0]}, {error}")) from None
+
+    def list_variable_files(self, settings: StackSettings) -> list[str]:
+        """Return the files that Docker Compose replaces by their variables unless told not to."""
+        if self.name != DOCKER:
+            return []
+
+        command = [*settings.command, "config", "--format", "json", "--no-interpolate"]
+        try:
+            document = json.loads(self.run(command, directory=settings.directory).out)
+        except ValueError:
+            return []  # some files are valid only with their variables, which are compared too
+        return [
+            path for path in ComposeFile(document, settings, "").list_files() if "$" not in path
+        ]
 
     def _print_config(self, settings: StackSettings) -> str:
         program = shutil.which(settings.command[0])

@@ -31,6 +31,9 @@ def inspect_stack(engine: Engine, settings: StackSettings, *, measures: bool) ->
     stack = None
     try:
         stack, _ = engine.read_stack(settings)
+        files = {*stack.files, *engine.list_variable_files(settings)}
+        stack = stack._replace(files=tuple(sorted(files)))
+
         containers = engine.list_containers(stack.project)
         return StackInspection(
             stack=stack,

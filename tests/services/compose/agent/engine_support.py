@@ -47,6 +47,8 @@ class FakeDocker:
         self.crashes = {}
         """How many more times each service exits right after its start."""
         self.unkillable = set()
+        self.foreign_users = []
+        """The containers of other projects that use the volumes."""
         self.is_answering = True
         self.can_update = True
         self.now_s = 1000.0
@@ -162,7 +164,7 @@ class FakeDocker:
             self.set_state(name, "running")
 
     def _run(self, argv, **_):
-        if argv[0] != "docker":
+        if argv[0] not in ("docker", "podman"):
             result = subprocess.run(argv, capture_output=True, text=True, check=False)
             return EngineOutput(result.returncode, result.stdout, result.stderr)
         if "config" in argv:
@@ -181,6 +183,8 @@ class FakeDocker:
         match words:
             case ["compose", *_, override, "up", "-d", _, _]:
                 self.up(json.loads(Path(override).read_text())["services"])
+            case ["ps", *_, "volume=shop_orders"] if self.foreign_users:
+                return "\n".join(self.foreign_users)
             case ["ps", *_]:
                 return "\n".join(entry["Id"] for entry in self.containers.values())
             case ["container", "inspect", *_]:

@@ -69,3 +69,12 @@ def test_invalid_parameters_do_not_fail_a_stop(docker):
     docker.params |= {"file": "relative", "images": "?"}
     assert docker.act("stop") == OK
     assert docker.running == []
+
+
+@pytest.mark.parametrize(("scope", "result"), [("libpod-", FAILED), ("libpod-conmon-", OK)])
+def test_silent_podman_fails_the_stop_while_any_container_has_a_process(docker, scope, result):
+    docker.params["engine"] = "podman"
+    docker.is_answering = False
+    docker.add_process(7, "redis")
+    (docker.root / "proc/7/cgroup").write_text(f"0::/machine.slice/{scope}{'a' * 64}.scope\n")
+    assert docker.act("stop") == result

@@ -54,3 +54,12 @@ def test_volume_recreated_by_hand_fails_the_monitor_and_never_replaces_the_data(
     assert [docker.act(action) for action in ("stop", "start", "monitor")] == [OK] * 3
     assert (mirror / "orders").read_text() == "3"
     assert (docker.root / "before-pcsx/shop_orders.1/orders").read_text() == "0"
+
+
+def test_volume_that_another_container_uses_is_left_alone(docker, mirror):
+    files = docker.add_volume("shop_orders")
+    (files / "orders").write_text("3")
+    docker.foreign_users = ["f" * 64]
+    assert docker.act("start") == FAILED
+    assert (files / "orders").exists()
+    assert not mirror.exists()
