@@ -343,7 +343,8 @@ START_CHECK_FAILED = _kind("start-check-failed", "readiness", "warning", "pcsx c
 FAILOVER_AT_RISK = _kind("failover-at-risk", "readiness", "warning", "{commands}",
     "A service would or might stay down if a node failed.")
 LOCAL_DATA = _kind("local-data", "readiness", "warning",
-    "pcsx resource meta {resource} pcsx-data=none",
+    "pcsx recipe app --help   shows data=, which mirrors it\n"
+    "pcsx resource meta {resource} pcsx-data=none   declares it dispensable",
     "A program keeps data on its node, and would start without it after a failover.")
 NEVER_REACHED = _kind("never-reached", "readiness", "warning",
     "pcsx resource meta {resource} pcsx-clients-only=all",

@@ -19,8 +19,8 @@ def test_local_data_makes_tested_standbys_unverified_with_a_warning():
 
     (problem,) = readiness["problems"]
     assert (problem["kind"], problem["severity"]) == ("local-data", "warning")
-    assert "/var/lib/shop" in problem["text"]
-    assert problem["next"] == "pcsx resource meta web pcsx-data=none"
+    assert "data=/var/lib/shop" in problem["text"]
+    assert "pcsx resource meta web pcsx-data=none" in problem["next"]
 
 
 def test_local_data_blocks_no_procedure_and_changes_no_placement():

@@ -34,9 +34,9 @@ _CONFIG_NAME: Final = re.compile(
 )
 _NOT_CONFIG_NAME: Final = re.compile(
     r".*(~|\.(log(\.\d+)?|pid|lock|leases?|state|cache|db|sqlite3?|db-wal|db-shm|jar|pyc"
-    r"|bak|old|orig|sw[op]|tmp|(dpkg|ucf)-\w+|rpm(new|save|orig)))"
+    r"|bak|old|orig|sw[op]|tmp|(dpkg|ucf)-\w+|rpm(new|save|orig)|before-pcsx(\.\d+)?))"
 )
-"""Logs, data, compiled programs, and the leftovers of editors and package managers."""
+"""Logs, data, compiled programs, and the leftovers of editors, package managers and volumes."""
 _OUTPUT_OPTION: Final = re.compile(r"-(?!.*(conf|cfg)).*(pid|log|state|data|db|out|cache|sock)")
 _SHARED_IN_ETC: Final = re.compile(
     r"/|/etc(/(cron\..*|rc.*\.d|(init|pam|logrotate|apparmor|profile|rsyslog|sudoers|sysctl"

@@ -206,7 +206,7 @@ def destroy(run: Run, words: list[str]) -> None:
 
     if not run.flag("all"):
         _check_departure(run, client)
-    _warn_of_databases(run)
+    _warn_of_data(run)
 
     nodes = "every online node" if run.flag("all") else "this node"
     if not run.acts(
@@ -231,8 +231,9 @@ def destroy(run: Run, words: list[str]) -> None:
     run.print(f"This node has permanently left the cluster {name}.")
 
 
-def _warn_of_databases(run: Run) -> None:
+def _warn_of_data(run: Run) -> None:
     from pcsx.cib.edit import read
+    from pcsx.services.catalog import VOLUME_AGENTS
     from pcsx.services.databases.release import find_databases
 
     try:
@@ -250,6 +251,13 @@ def _warn_of_databases(run: Run) -> None:
             f"`pcsx recipe release {id}`. Afterwards, you must promote its last primary by hand, "
             "as the manual's page 'Adopt and release a database' describes."
         )
+
+    for agent in VOLUME_AGENTS:
+        for id, params in read.parameters_of_agent(cib, agent):
+            run.warn(
+                f"{params.get('directories')} is left sealed and empty, and its data stays in the "
+                f"volume's files. For plain directories, first run `pcsx volume release {id}`."
+            )
 
 
 def _destroy_node(run: Run, client: Client, request: Destroy) -> None:

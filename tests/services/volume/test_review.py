@@ -3,9 +3,14 @@
 from __future__ import annotations
 
 from datetime import UTC, datetime
+from types import SimpleNamespace
 
 import pytest
 
+from pcsx.change.facts import PendingChange
+from pcsx.change.impact.guard import GuardResult
+from pcsx.change.review import Review
+from pcsx.cib.security.controls import Controls
 from pcsx.readiness.start_checks import start_checks
 from tests.change.support import live
 from tests.services.volume.nodes_support import DIRECTORY, RECIPE, SHOP, content, site
@@ -102,3 +107,20 @@ def test_standby_expects_no_files_in_the_volumes_directories(mirrored):
         check.resource: check for check in start_checks(mirrored.cib, datetime.now(UTC), "n1")
     }
     assert checks["shop-server"].mounts == ("/etc/shop", DIRECTORY)
+
+
+def test_naming_a_directory_needs_the_right_to_write_the_whole_volume(mirrored):
+    tree = mirrored.cib.tree
+    guard = Controls(tree).guard_of(tree.find(".//nvpair[@name='directories']"))
+    assert guard.get("id") == "shop-volume"
+
+
+def test_unchecked_start_does_not_put_moving_data_in_on_trial(site):
+    base = site.cib
+    site.must(RECIPE)
+    facts = SimpleNamespace(is_live=True)
+
+    for before, is_verified in ((base, False), (site.cib, True)):
+        review = Review(PendingChange(before, site.cib, facts))
+        review.add_impact(GuardResult([], unchecked=frozenset(("shop-server",))))
+        assert bool(review.unchecked) is is_verified

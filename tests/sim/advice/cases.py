@@ -457,6 +457,8 @@ def dispensable_local_data(site):
 
     site.start(world=Planning)
     site.report(search)
+    site.read_status()
+    site.choose("pcsx-data=none")
 
 
 # --- jobs

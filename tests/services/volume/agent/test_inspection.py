@@ -12,12 +12,13 @@ from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.services.volume.agent import inspection
 from pcsx.services.volume.suitability import inspect_node
 
-NODE = MachineFacts("here", lambda question, about: QUESTIONS[question](about))
+
+def this_machine() -> MachineFacts:
+    return MachineFacts("here", lambda question, about: QUESTIONS[question](about))
 
 
 def measure(path, program=""):
-    node = MachineFacts("here", lambda question, about: QUESTIONS[question](about))
-    answer = inspect_node(node, [str(path)], measured=[str(path)], program=str(program))
+    answer = inspect_node(this_machine(), [str(path)], measured=[str(path)], program=str(program))
     return answer["directories"][str(path)]["content"]
 
 
@@ -66,6 +67,6 @@ def test_numbers_of_other_drbd_resources_and_servers_are_in_use(monkeypatch):
     monkeypatch.setattr(inspection, "_read_output", lambda *_: dump)
     with socket.socket(type=socket.SOCK_DGRAM) as server:
         server.bind(("127.0.0.1", 0))
-        answer = inspect_node(NODE, [])
+        answer = inspect_node(this_machine(), [])
         assert {7800, server.getsockname()[1]} <= {*answer["ports"]}
     assert 100 in answer["minors"]
