@@ -126,6 +126,7 @@ def test_stop_ends_a_hanging_request(rig):
     until(lambda: hung.exists() and hung.read_text(), 30, "the command hangs")
 
     assert rig.call("stop") == 0
+    assert not RouteWorker(f"{rig.directory}/agents/route-route.pid").is_running()
     command_line = f"/proc/{hung.read_text().strip()}/exe"
     until(lambda: not os.path.exists(command_line), 30, "the command is killed")
 
