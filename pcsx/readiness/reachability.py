@@ -26,6 +26,8 @@ BRIEF_S: Final = 6
 """How long an address may be silent once it has answered, or while its holder gets an answer."""
 _START_S: Final = 30
 """How long a server may need after its start to open its ports."""
+_LASTING_S: Final = 60
+"""By then, a holder that has died has left the cluster, and any other has renewed its result."""
 SLOW_MOVE_S: Final = 120
 """How long a provider or a routing protocol may need to deliver an address to another node."""
 
@@ -36,6 +38,7 @@ class Silence(IntEnum):
     NONE = 0
     BRIEF = 1
     LONG = 2
+    LASTING = 3
 
 
 class ReachResult(NamedTuple):
@@ -100,6 +103,8 @@ def is_success(open_ports: Collection[int], known_ports: Collection[int]) -> boo
 def rate_silence(endpoint: Endpoint, misses: int, *, has_reached: bool) -> Silence:
     """Return what *misses* failed attempts in a row mean."""
     silent_s = misses * RETRY_S
+    if has_reached and silent_s >= _LASTING_S:
+        return Silence.LASTING
     if has_reached:
         return Silence.LONG if silent_s >= BRIEF_S else Silence.NONE
     if endpoint.is_slow:
@@ -146,9 +151,11 @@ def judge_reach(
     if state == "reached":
         failed_nodes.discard(seen.holder)
     elif state in ("missed", "lost"):
-        # A server that has worked on this node and then crashed is no fault of its network.
+        # If it has worked here, the server or the whole node may just have crashed. That is no
+        # fault of the network, and the holder's last result does not show it yet.
         has_worked = any(result.has_reached for result in others.values())
-        if is_listening or not has_worked:
+        is_lasting = all(result.silence is Silence.LASTING for result in others.values())
+        if not has_worked or (is_listening and is_lasting):
             failed_nodes.add(seen.holder)
 
     record = ReachRecord(
@@ -161,7 +168,7 @@ def judge_reach(
         return ReachVerdict(state, record, closed_port, tuple(others), is_outage=True)
 
     must_listen = endpoint.is_port_certain or bool(known and state == "unprobed")
-    if must_listen and own.silence is Silence.LONG and state not in ("idle", "reached"):
+    if must_listen and own.silence >= Silence.LONG and state not in ("idle", "reached"):
         closed_port = min(set(expected).difference(own.open_ports), default=ANY_PORT)
         return ReachVerdict(state, record, closed_port, (seen.holder,), is_outage=True)
 
@@ -197,6 +204,6 @@ def _choose_state(
 
     # One node that is still hopeful is enough, because the fault may be the other prober's.
     silence = min((result.silence for result in others.values()), default=Silence.NONE)
-    if silence is Silence.LONG:
+    if silence >= Silence.LONG:
         return "lost"
     return "missed" if silence is Silence.BRIEF and is_listening else "trying"

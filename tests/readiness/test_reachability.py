@@ -22,6 +22,8 @@ OPEN = ReachResult(1, ADDRESS, (80,), has_reached=True)
 SILENT = ReachResult(1, ADDRESS)
 BRIEF = SILENT._replace(silence=Silence.BRIEF)
 LONG = SILENT._replace(silence=Silence.LONG)
+CUT_OFF = LONG._replace(has_reached=True)
+LASTING = CUT_OFF._replace(silence=Silence.LASTING)
 
 
 def judge(results, record=RECORD, endpoint=ENDPOINT, standbys=(2, 3)):
@@ -40,7 +42,9 @@ def judge(results, record=RECORD, endpoint=ENDPOINT, standbys=(2, 3)):
         pytest.param({1: BRIEF, 2: BRIEF}, "trying", False, id="server is starting"),
         pytest.param({1: OPEN, 2: BRIEF}, "missed", True, id="not delivered"),
         pytest.param({1: LONG, 2: LONG}, "lost", True, id="never listened"),
-        pytest.param({2: LONG._replace(has_reached=True)}, "lost", False, id="server has crashed"),
+        pytest.param({1: LONG, 2: LASTING}, "lost", False, id="server has crashed"),
+        pytest.param({1: OPEN, 2: CUT_OFF}, "lost", False, id="holder has just died"),
+        pytest.param({1: OPEN, 2: LASTING}, "lost", True, id="new firewall rule"),
     ],
 )
 def test_state_and_blame(results, state, has_failed):
@@ -70,4 +74,4 @@ def test_failure_lasts_until_the_address_is_moved_in_another_way(route, failed_n
 
 def test_silence_of_a_node_that_is_no_standby_is_ignored():
     assert judge({1: OPEN, 3: LONG}, standbys=()).state == "unprobed"
-    assert judge({1: OPEN, 3: LONG._replace(has_reached=True)}, standbys=()).state == "lost"
+    assert judge({1: OPEN, 3: CUT_OFF}, standbys=()).state == "lost"

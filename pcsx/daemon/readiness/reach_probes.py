@@ -26,6 +26,7 @@ from pcsx.daemon.ports.part import CibApplied, MemberPart, MessageHandler, NewsH
 from pcsx.daemon.ports.proposals import Proposals
 from pcsx.daemon.readiness.service_runs import REACHED
 from pcsx.daemon.state.cluster_state import ClusterState
+from pcsx.daemon.state.ledger import Admitted
 from pcsx.daemon.state.messages import AttributesChanged, OperationFinished
 from pcsx.daemon.state.node_states import PENDING
 from pcsx.daemon.state.reach_reports import (
@@ -136,6 +137,7 @@ class ReachProbes(MemberPart):
         """Return the handlers of whatever may change the endpoints or their records."""
         return {
             StatusStored: self._read_endpoints,
+            Admitted: self._read_endpoints,  # a node's report counts only from then on
             CibApplied: self._delete_unused_records,
             ReachRecord: self._on_record,
         }

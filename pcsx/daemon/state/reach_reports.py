@@ -47,7 +47,7 @@ def encode_legacy_result(result: ReachResult, endpoint: Endpoint) -> str:
 
     words = f"{result.holder} {','.join((endpoint.address, *map(str, endpoint.ports)))}"
     closed_ports = [port for port in endpoint.ports if port not in result.open_ports]
-    if closed_ports and result.silence is Silence.LONG:
+    if closed_ports and result.silence >= Silence.LONG:
         return f"{words} {closed_ports[0]}"
     return words if result.has_reached else ""
 

@@ -125,7 +125,7 @@ class Drill:
             else:
                 problem = never_reached_problem(id, reach)
                 raise Failed(
-                    f"the drill would prove nothing, because {describe_silence(reach).why}",
+                    f"the drill would prove nothing, because {id} is unreachable already",
                     f"{problem['text']}\n{problem['next']}",
                 )
 

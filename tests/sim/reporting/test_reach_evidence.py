@@ -91,6 +91,17 @@ def test_standby_will_fail_until_the_address_answers_there(typed):
     assert cluster.standbys() == {standby: "tested"}
 
 
+@slow
+def test_last_node_takes_over_and_is_cleared_by_the_node_that_returns(typed):
+    cluster, home, standby = with_unrouted_standby(typed)
+    cluster.unrouted = frozenset()
+    cluster.power_off(int(home[1]))
+    cluster.until(lambda: cluster.active("web") == [standby], 90_000)
+    cluster.run(30_000)
+    reach = cluster.facts(int(standby[1]))["reachability"]["vip"]
+    assert (reach["state"], reach["failed_on"]) == ("reached", [])
+
+
 def test_standby_that_will_fail_is_tried_last_but_not_left_out(typed):
     cluster, home, standby = with_unrouted_standby(typed, nodes=3)
     (third,) = {"n1", "n2", "n3"} - {home, standby}
@@ -130,7 +141,7 @@ def test_server_that_has_stopped_listening_is_not_held_against_its_node(typed):
 
     cluster.is_listening = True
     cluster.unrouted = frozenset({home})
-    cluster.run(10_000)
+    cluster.run(30_000)
     assert cluster.facts(1)["reachability"]["vip"]["failed_on"] == [home]
 
 
