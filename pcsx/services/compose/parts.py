@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
-from posixpath import basename, dirname, normpath, splitext
+from posixpath import basename, dirname, join, normpath, splitext
 from typing import Final
 
 from pcsx.cib.document import Cib
@@ -276,20 +276,31 @@ def _check_running_once(
 def _check_override_files(params: Values, nodes: Sequence[MachineFacts]) -> Iterator[Finding]:
     """Compose reads an override file only if it is given no file. That may define the volumes."""
     file = params["file"]
-    stem = splitext(basename(file))[0]
-    if "," in file or stem not in ("compose", "docker-compose"):
+    if "," in file:
         return
 
-    candidates = [f"{dirname(file)}/{stem}.override.{suffix}" for suffix in ("yml", "yaml")]
+    overrides: list[str] = []
     for node in nodes:
         with suppress(PcsxError):
-            for path in filter(node.kind, candidates):
-                text = f"a plain compose up would also read {path}, but the cluster would not"
-                hint = f"To use it, write compose={file},{path}"
-                yield Finding.error(
-                    "recipe-value", "compose", text, hint=hint, force="recipe-value"
-                )
-                return
+            overrides = overrides or _find_override_files(node, file)
+
+    if overrides:
+        text = f"a plain compose up would also read {listed(overrides)}, but the cluster would not"
+        hint = f"To do the same, write compose={','.join([file, *overrides])}"
+        yield Finding.error("recipe-value", "compose", text, hint=hint, force="recipe-value")
+
+
+def _find_override_files(node: MachineFacts, file: str) -> list[str]:
+    directory = dirname(file)
+    if settings := node.settings(f"{directory}/.env", "COMPOSE_FILE"):
+        paths = [normpath(join(directory, name)) for name in settings[-1].split(":")]
+        return paths[1:] if paths[0] == file else []
+
+    stem = splitext(basename(file))[0]
+    if stem not in ("compose", "docker-compose"):
+        return []
+    candidates = (f"{directory}/{stem}.override.{suffix}" for suffix in ("yml", "yaml"))
+    return [*filter(node.kind, candidates)][:1]
 
 
 def _check_port(values: Values, stack: Stack) -> Iterator[Finding]:

@@ -106,6 +106,7 @@ def test_all_data_is_taken_from_the_node_that_has_it():
         ((SHOP,), {"port": "8080"}, "does not publish port 8080"),
         ((SHOP,), {"port": "81", "ip": "192.0.2.9"}, "only at 127.0.0.1"),
         ((SHOP,), {"files": {"/srv/shop/compose.override.yml": ""}}, "compose.override.yml"),
+        ((SHOP,), {"files": {"/srv/shop/.env": "COMPOSE_FILE=compose.yaml:a.yml"}}, "shop/a.yml"),
         ((SHOP,), {"user": "shop"}, "cannot be combined"),
         ((SHOP,), {"feature_level": "6"}, "0.7"),
     ],

@@ -44,13 +44,15 @@ def mirror_volumes(engine: Engine, settings: StackSettings, names: list[str], no
     """Put the volumes *names* into the mirrored directory. No container may be running."""
     if not settings.volume_dir:
         return
-    # Otherwise the stack would write to this node's own disk, and lose that in a failover.
-    if not os.path.ismount(settings.volume_dir):
+
+    # Otherwise the stack would begin anew on this node's own disk. The files of a mirror that has
+    # been released are in a plain directory, and stay in use.
+    import_marker = Path(settings.volume_dir, "imported")
+    if not (os.path.ismount(settings.volume_dir) or import_marker.exists()):
         raise ActionFailed(f"no file system is mounted at {settings.volume_dir}")
 
     # Only the source has the existing data. Any other node would begin with empty volumes.
-    is_imported = Path(settings.volume_dir, "imported")
-    if not is_imported.exists() and settings.source.lower() not in ("", node.lower()):
+    if not import_marker.exists() and settings.source.lower() not in ("", node.lower()):
         raise ActionFailed(
             f"the stack must first start on {settings.source}, which has its volumes"
         )
@@ -64,9 +66,9 @@ def mirror_volumes(engine: Engine, settings: StackSettings, names: list[str], no
     for name in names:
         if not _directory_of(name, settings).exists():
             _import(engine, existing.get(name), _directory_of(name, settings))
-    if not is_imported.exists():
-        is_imported.touch()
-        _flush(engine, is_imported)
+    if not import_marker.exists():
+        import_marker.touch()
+        _flush(engine, import_marker)
 
     for name in unmirrored:
         if name in existing:

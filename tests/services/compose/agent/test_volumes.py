@@ -42,6 +42,14 @@ def test_stack_does_not_start_without_its_file_system(docker, mirror, monkeypatc
     assert not mirror.exists()
 
 
+def test_stack_keeps_the_files_of_a_released_mirror(docker, mirror, monkeypatch):
+    docker.act("start")
+    docker.act("stop")
+    monkeypatch.setattr("os.path.ismount", lambda _: False)
+    assert docker.act("start") == OK
+    assert docker.volumes["shop_orders"]["Options"]["device"] == str(mirror)
+
+
 def test_volume_recreated_by_hand_fails_the_monitor_and_never_replaces_the_data(docker, mirror):
     docker.act("start")
     (mirror / "orders").write_text("3")
