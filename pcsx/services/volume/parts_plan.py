@@ -103,6 +103,7 @@ class VolumePlan:
         # A node that was offline during a release still has its seals.
         if former and (read_record(cib, former) or not survey.has_plain_data(former)):
             self._reuse(former, survey)
+            self.findings += self._check_complete(cib, former)
         self._choose_identity(cib, survey.inspections.values())
 
         source = self._choose_source(cib, survey)
@@ -146,6 +147,15 @@ class VolumePlan:
 
         text = f"The data is still on the volume {former}, which will be used again."
         self.findings.append(Finding.info("note", self._values["id"], text))
+
+    def _check_complete(self, cib: Cib, former: str) -> Iterator[Finding]:
+        """Refuse to leave out a directory of the volume *former*, which would stay sealed."""
+        record = read_record(cib, former)
+        recorded = record.directories if record else ()
+        if omitted := [path for path in recorded if path not in self._directories]:
+            text = f"the volume {former} also has {listed(omitted)}, which data= leaves out"
+            hint = f"Use data={','.join([*self._directories, *omitted])}."
+            yield Finding.error("volume-in-use", "data", text, hint=hint, force="volume-in-use")
 
     def _choose_identity(self, cib: Cib | None, inspections: Iterable[NodeInspection]) -> None:
         """Give a new volume its name, and a minor number and a port that nobody else uses."""

@@ -17,6 +17,7 @@ from pcsx.services.volume.configured import (
     find_users,
     find_volumes,
     format_size,
+    read_record,
     service_of,
 )
 from pcsx.services.volume.fencing import check_duplicates, check_fencing
@@ -182,26 +183,35 @@ class VolumeReview:
             yield Finding.error("volume-in-use", "", text, hint=hint)
 
     def _check_returning_volume(self, volume: ConfiguredVolume) -> Iterator[Finding]:
-        """Refuse a released volume, whose data is older than that in the plain directories."""
+        """Refuse a volume from an earlier configuration, if its data is outdated or missing."""
         change = self._change
         answers = change.facts.ask_nodes(
             read.node_names(change.base),
             lambda node: suitability.inspect_node(node, volume.directories),
         )
 
-        released = []
+        seals: dict[str, set[str]] = {}
         for node, inspection in answers.items():
             if not isinstance(inspection, PcsxError) and volume.name in inspection["images"]:
-                seals = {facts["sealed_for"] for facts in inspection["directories"].values()}
-                if volume.name not in seals:
-                    released.append(node)
+                seals[node] = {facts["sealed_for"] for facts in inspection["directories"].values()}
 
-        if released:
+        # A node with a copy has no seals only after a release.
+        if released := [node for node in seals if volume.name not in seals[node]]:
             text = (
                 f"{volume.id} would bring back old data, because {listed(volume.directories)} has "
                 f"been a plain directory on {listed(released)} since it was last used"
             )
             hint = "To mirror the present data, run the recipe with data= and --update."
+            yield _refuse("volume-outdated", volume.id, text, hint)
+        elif change.is_import and not seals and read_record(change.base, volume.name) is None:
+            source = volume.params.get("source", "its source")
+            text = (
+                f"no node that responds has a copy of {volume.id}, so it would be created from "
+                f"what {source} has in {listed(volume.directories)}"
+            )
+            hint = (
+                f"A backup of the configuration has no data. First restore the files on {source}."
+            )
             yield _refuse("volume-outdated", volume.id, text, hint)
 
     def _check_returning_services(self) -> Iterator[Finding]:

@@ -49,7 +49,8 @@ Choose one with source=. The others keep theirs as DIRECTORY.before-pcsx.
 volume-in-use: The change would separate a service from its data. To go back to plain directories, \
 run pcsx volume release.
 volume-kept: A service or its volume was deleted, but the data is kept. The message says where.
-volume-outdated: The volume was released, so its data is older than that in the plain directories.
+volume-outdated: An earlier configuration has a volume that was released since, or that no node \
+has a copy of. Its service would get old or no data.
 volume-invalid: A volume's parameters are invalid, or conflict with another volume's.
 volume-size: The data does not fit on the volume, or the volume on a node. Volumes cannot shrink.
 volume-fencing: A volume needs fencing that works. Two nodes also need a witness or a fence device.

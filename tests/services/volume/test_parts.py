@@ -169,6 +169,13 @@ def test_recipe_gets_a_deleted_services_data_back(site, deleted):
     assert (site.volume.name, site.volume.size_bytes) == (name, 3 << 30)
 
 
+def test_deleted_volume_comes_back_with_all_its_directories(site):
+    site.must(f"{RECIPE},/etc/shop")
+    site.move_in()
+    site.must("resource delete shop shop-data")
+    assert f"data={DIRECTORY},/etc/shop" in site.refused(RECIPE)
+
+
 def test_seal_that_a_release_missed_does_not_bring_the_volume_back(site):
     site.n1.data[DIRECTORY] = content("released")
     site.n1.inspection["images"] = {"shop-0000aa": 1 << 30}

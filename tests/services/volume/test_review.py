@@ -86,6 +86,15 @@ def test_released_volume_does_not_come_back(mirrored):
     assert "old data" in mirrored.refused("configure load replace", saved)
 
 
+def test_backup_on_new_machines_does_not_start_the_service_empty(site, tmp_path):
+    empty = site.cib
+    site.must(RECIPE, f"config backup {tmp_path}/saved")
+    site.cluster._cib = empty
+
+    (backup,) = tmp_path.glob("saved*")
+    assert "First restore the files on n1" in site.refused(f"config restore {backup}")
+
+
 @pytest.mark.parametrize("option", ["--rollback", "--confirmed=5m"])
 def test_moving_data_in_cannot_be_on_trial(site, option):
     assert "reverting this change" in site.refused(f"{RECIPE} {option}")
