@@ -11,6 +11,8 @@ import pytest
 
 from pcsx.agents.bundled import config_files
 from pcsx.agents.bundled.config_files import FileRefused
+from pcsx.shell.agents.runs import run_without_daemon
+from pcsx.shell.nodes.config_copy import ConfigCopier, PlannedCopy
 
 as_root = pytest.mark.skipif(os.geteuid() != 0, reason="changes the owners of files")
 
@@ -139,3 +141,15 @@ def test_large_file_special_file_and_acl_are_refused(place, monkeypatch):
     for name, reason in (("large", "larger"), ("pipe", "neither"), ("app.conf", "access control")):
         with pytest.raises(FileRefused, match=reason):
             version_for(place, name)
+
+
+@pytest.mark.slow
+def test_largest_file_fits_the_agents_environment_and_output(place):
+    content = os.urandom(config_files.FILE_BYTES_MAX)
+    (place / "n1/app.conf").write_bytes(content)
+    copier = ConfigCopier("", run_without_daemon)
+    version = copier._read(f"{place}/n1/app.conf")["version"] | {"path": f"{place}/n2/app.conf"}
+
+    copier.apply(PlannedCopy("", "create", version), f"{place}/kept")
+
+    assert (place / "n2/app.conf").read_bytes() == content
