@@ -86,7 +86,7 @@ class LocalImage(NamedTuple):
 class StackFault(NamedTuple):
     """Why a node cannot run the stack."""
 
-    kind: Literal["not-installed", "missing-file", "invalid", "no-engine"]
+    kind: Literal["not-installed", "missing-file", "invalid", "no-engine", "no-answer"]
     text: str
     subject: str = ""
     """The package or the file that is missing."""

@@ -40,7 +40,12 @@ class StackData:
         self._values = values
         self._stack = stack
         self._inspections = {name: facts for name, facts in inspections.items() if not facts.fault}
-        self._silent = [node.name for node in nodes if node.name not in self._inspections]
+        self._unchecked = {
+            node.name: _explain_silence(inspections.get(node.name))
+            for node in nodes
+            if node.name not in self._inspections
+        }
+        """Why each of the other nodes has not described the stack."""
         self._volume_dir = existing.get("volume_dir") or f"{STACKS_DIRECTORY}/{stack.project}"
         self._bind_mounts: dict[str, bool] = {}
         """The bind mounts with local data, each with whether it is a directory."""
@@ -112,9 +117,10 @@ class StackData:
     def _plan_import(self) -> None:
         """Choose the node whose named volumes the stack keeps."""
         id = self._values["id"]
-        if self._silent and self._stack.volumes:
-            text = f"the recipe cannot look for the stack's volumes on {listed(self._silent)}"
-            hint = "Check the engine and the Compose file there, or exclude the node with nodes=."
+        if self._unchecked and self._stack.volumes:
+            nodes = listed([f"{name} ({reason})" for name, reason in self._unchecked.items()])
+            text = f"the recipe cannot look for the stack's volumes on {nodes}"
+            hint = "Try again when that is fixed, or exclude the node with nodes=."
             raise Refused([Finding.error("not-checked", id, text, hint=hint)])
 
         holders = self._list_holders()
@@ -193,3 +199,7 @@ class StackData:
                 "Mount a named volume there, or a tmpfs if the data is dispensable."
             )
             yield Finding.warning("recipe-value", self._values["id"], text)
+
+
+def _explain_silence(inspection: StackInspection | None) -> str:
+    return inspection.fault.text if inspection and inspection.fault else "it has not responded"

@@ -47,6 +47,8 @@ def describe_fault(fault: StackFault, node: MachineFacts) -> Unmet:
             return Unmet(fault.text, fix)
         case "missing-file":
             return Unmet(fault.text, lacks=(needs.PATH, fault.subject))
+        case "no-answer":
+            return Unmet(fault.text, is_unknown=True)
         case _:
             return Unmet(fault.text)
 

@@ -98,7 +98,7 @@ def test_all_data_is_taken_from_the_node_that_has_it():
     [
         ((WITH_DATA, WITH_DATA), {"data": "all"}, "has data on n1 and n2"),
         ((SHOP._replace(is_running=True), WITH_DATA), {"data": "all"}, "has data on n1 and n2"),
-        ((SHOP, StackInspection(StackFault("no-engine", "down"))), {"data": "all"}, "on n2"),
+        ((SHOP, StackInspection(StackFault("no-engine", "down"))), {"data": "all"}, "n2 (down)"),
         ((WITH_DATA, WITH_DATA), {}, "might start on another node"),
         ((SHOP,), {"data": "/var/lib/docker/volumes/shop_orders/_data"}, "down -v"),
         ((RUNNING, RUNNING), {}, "already running on n1 and n2"),

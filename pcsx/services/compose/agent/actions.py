@@ -56,7 +56,7 @@ STARTUP_S: Final = 60
 """For this long after a start, a container that crashes at once is started again."""
 RESTARTS_MAX: Final = 10
 RESTART_DELAY_S: Final = 2
-PROBE_S: Final = 15
+PROBE_S: Final = 25
 _MARGIN_S: Final = 3
 """The agent gives up this long before its timeout, so that it can report why."""
 

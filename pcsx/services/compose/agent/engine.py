@@ -33,6 +33,10 @@ class EngineError(ActionFailed):
     """The engine has refused a request, or has not answered it."""
 
 
+class EngineTimedOut(EngineError):
+    """The engine is hung, or the node is very busy."""
+
+
 class CannotRun(ActionFailed):
     """This node cannot run the stack, but another one might."""
 
@@ -123,7 +127,7 @@ class Engine:
             except subprocess.TimeoutExpired:
                 # A surviving Compose could start a container after the stop has been confirmed.
                 kill_tree(process.pid)
-                raise EngineError(f"{self.name} has not responded in time") from None
+                raise EngineTimedOut(f"{self.name} has not responded in time") from None
 
             out.seek(0)
             err.seek(0)
@@ -158,15 +162,17 @@ class Engine:
 
     def list_volumes(self, names: Iterable[str]) -> dict[str, EngineVolume]:
         """Return those of the volumes *names* that exist."""
-        wanted = set(names)
-        existing = wanted and wanted.intersection(self.call("volume", "ls", "--quiet").split())
-        if not existing:
+        wanted = sorted(set(names))
+        if not wanted:
             return {}
 
-        volumes = self._decode(
-            list[EngineVolume], self.call("volume", "inspect", *sorted(existing))
-        )
-        return {volume["Name"]: volume for volume in volumes}
+        # A failure does not say whether a volume is missing or the engine is down.
+        output = self.attempt("volume", "inspect", *wanted)
+        text = output.out
+        if output.status:
+            existing = set(wanted).intersection(self.call("volume", "ls", "--quiet").split())
+            text = self.call("volume", "inspect", *sorted(existing)) if existing else "[]"
+        return {volume["Name"]: volume for volume in self._decode(list[EngineVolume], text)}
 
     def list_images(self, names: Iterable[str]) -> dict[str, LocalImage]:
         """Return those of the images *names* that this node has."""

@@ -12,12 +12,12 @@ from typing import Final
 
 from pcsx.services.compose.agent import volumes
 from pcsx.services.compose.agent.containers import StackContainer, is_running
-from pcsx.services.compose.agent.engine import CannotRun, Engine, EngineError
+from pcsx.services.compose.agent.engine import CannotRun, Engine, EngineError, EngineTimedOut
 from pcsx.services.compose.agent.masking import mask_secrets
 from pcsx.services.compose.config import StackSettings
 from pcsx.services.compose.config_stack import Stack, StackFault, StackInspection
 
-TIMEOUT_S: Final = 17
+TIMEOUT_S: Final = 26
 """It is below the limit of the caller, who could not say what has hung."""
 LINES_MAX: Final = 50
 """How many lines of each container are returned."""
@@ -27,7 +27,7 @@ _MEASURE_S: Final = 5
 
 
 def inspect_stack(engine: Engine, settings: StackSettings, *, measures: bool) -> StackInspection:
-    """Return the stack's state on this node, with the sizes of its volumes if it *measures*."""
+    """Return the stack's state here, with its volumes' sizes if it *measures*, else its paths."""
     stack = None
     try:
         stack, _ = engine.read_stack(settings)
@@ -41,21 +41,25 @@ def inspect_stack(engine: Engine, settings: StackSettings, *, measures: bool) ->
             volume_bytes=_measure_volumes(engine, stack) if measures else {},
             is_running=is_running(containers),
             has_containers=bool(containers),
-            written_paths=_list_written_paths(engine, containers),
+            written_paths=() if measures else _list_written_paths(engine, containers),
         )
     except CannotRun as error:
         return StackInspection(error.fault)
+    except EngineTimedOut as error:
+        return StackInspection(StackFault("no-answer", str(error)), stack)
     except EngineError as error:
         return StackInspection(StackFault("no-engine", str(error)), stack)
 
 
 def _measure_volumes(engine: Engine, stack: Stack) -> dict[str, int]:
-    until_s = time.monotonic() + _MEASURE_S
+    existing = engine.list_volumes(stack.volumes)
+    hurried_engine = engine.limited_to(_MEASURE_S)
+
     sizes = {}
-    for name, volume in engine.list_volumes(stack.volumes).items():
+    for name, volume in existing.items():
         directory = volumes.locate(volume)
         if os.path.isdir(directory) and os.listdir(directory):
-            sizes[name] = _measure(Engine(engine.name, until_s), directory)
+            sizes[name] = _measure(hurried_engine, directory)
     return sizes
 
 

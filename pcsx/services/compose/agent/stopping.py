@@ -18,7 +18,7 @@ from pcsx.services.ocf.call import ActionFailed
 POLL_S: Final = 0.2
 _KILL_S: Final = 10
 """The time that is kept for killing the containers that have not stopped."""
-_ANSWER_S: Final = 15
+_ANSWER_S: Final = 30
 """How long the engine may take for a list of containers."""
 
 

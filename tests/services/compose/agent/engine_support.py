@@ -221,7 +221,8 @@ class FakeDocker:
         elif verb == "rm":
             shutil.rmtree(Path(self.volumes.pop(arguments[0])["Mountpoint"]).parent)
         elif verb == "inspect":
-            return json.dumps([self.volumes[name] for name in arguments])
+            volumes = [self.volumes.get(name) for name in arguments]
+            return json.dumps(volumes) if all(volumes) else None
         return "\n".join(self.volumes)
 
 
