@@ -15,11 +15,12 @@ from typing import Final
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.delete import delete
 from pcsx.cib.edit.read import agents_everywhere, every_parameter
+from pcsx.cib.edit.tree import by_id
 from pcsx.errors import PcsxError
 from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
-from pcsx.services.catalog import ADDRESS_AGENTS, ADDRESS_MOVERS
+from pcsx.services.catalog import ADDRESS_MOVERS
 from pcsx.services.model import parse_key
 from pcsx.services.recipes.part import AddressPart, Gathered
 from pcsx.services.recipes.template import ANY_TEXT, Values, invalid_value, substitute
@@ -122,6 +123,13 @@ class VirtualAddress(AddressPart):
             routes = format_routes(self._route_id(values, 0), via, ips, values, cib)
             variables[f"{self.via_name}_text"] = "\n".join(routes)
 
+        created = [] if cib is None else self._list_created(values, cib)
+        variables[f"{self.ip_name}_created"] = " ".join(created)
+        for id in self._list_route_ids({**values, **variables}):
+            if id in agents and id not in created:
+                text = f"the recipe needs the id {id}, but another resource has it"
+                raise invalid_value("id", text, f"pcsx configure rename {id} NEW-ID")
+
         for index, address in enumerate(addresses):
             id = self._ip_id(values, index)
             stored = every_parameter(cib, id) if cib is not None and id in agents else {}
@@ -191,13 +199,13 @@ class VirtualAddress(AddressPart):
     def arrange(self, members: Sequence[str], values: Values) -> list[str]:
         ip_ids = self._list_ip_ids(values)
         route_ids = self._list_route_ids(values)
-        is_own = self._own_ids(values).fullmatch
+        own = {*ip_ids, *route_ids, *values.get(f"{self.ip_name}_created", "").split()}
 
         arranged: list[str] = []
         for member in members:
             if member == self._ip_id(values, 0):
                 arranged += ip_ids
-            elif not is_own(member):
+            elif member not in own:
                 arranged.append(member)
         return arranged + route_ids
 
@@ -206,13 +214,29 @@ class VirtualAddress(AddressPart):
             return cib
 
         wanted = {*self._list_ip_ids(values), *self._list_route_ids(values)}
-        is_own = self._own_ids(values).fullmatch
-        for id, agent in agents_everywhere(cib):
-            key = parse_key(agent)
-            is_address = key[2] in ADDRESS_AGENTS or key in ADDRESS_MOVERS
-            if is_address and is_own(id) and id not in wanted:
+        for id in self._list_created(values, cib):
+            if id not in wanted:
                 cib = delete(cib, id).cib
         return cib
+
+    def _list_created(self, values: Values, cib: Cib) -> list[str]:
+        """Return the resources of an earlier run. An administrator's may have the same names."""
+        service = by_id(cib.tree, values["id"])
+        if service is None:
+            return []
+
+        prefix = re.escape(substitute(self.prefix, values))
+        members = {member.get("id") for member in service}
+        created = []
+        for id, agent in agents_everywhere(cib):
+            if service.tag == "group" and id not in members:
+                continue
+
+            is_ip = id == self._ip_id(values, 0) or re.fullmatch(rf"{prefix}ip-no\d+", id)
+            is_route = re.fullmatch(rf"{prefix}route(-no\d+)?", id)
+            if is_ip or (is_route and parse_key(agent) in ADDRESS_MOVERS):
+                created.append(id)
+        return created
 
     def owned_settings(self, values: Values) -> Mapping[str, Sequence[str]]:
         route_settings = [] if values.get(self.ip_name) else ["ip"]
@@ -263,9 +287,6 @@ class VirtualAddress(AddressPart):
     def _list_route_ids(self, values: Values) -> list[str]:
         count = len(values.get(f"{self.via_name}_text", "").splitlines())
         return [self._route_id(values, index) for index in range(count)]
-
-    def _own_ids(self, values: Values) -> re.Pattern[str]:
-        return re.compile(rf"{re.escape(substitute(self.prefix, values))}(ip|route)(-no\d+)?")
 
 
 def _belongs_on_loopback(ip: str, stored: Values, nodes: Sequence[MachineFacts]) -> bool:

@@ -110,7 +110,8 @@ def run_app(run: Run, words: list[str]) -> None:
     command='PROGRAM ARGUMENT...'   what to run, without a shell; or else
     unit=NAME                       an existing systemd unit
     user=, directory=, env_file=    how to run the command
-    ip=ADDRESS                      a virtual IP that moves with it
+    ip=ADDRESS[,ADDRESS]            virtual IPs that move with it
+    via=none, via=/PATH/TO/COMMAND  how clients find it where ARP does not work
     port=N, url=/PATH               what the health check connects to
     data=DIR[,DIR]                  mirror these directories, so that they follow it
     data=none                       the files that it writes on its node are dispensable

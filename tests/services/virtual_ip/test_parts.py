@@ -147,3 +147,15 @@ def test_reader_prefers_a_replica_and_falls_back_to_the_primary(shell: Shell, pr
         assert re.search(
             rf"Start +x-read-ip .*{node}", shell("simulate -S --node-up n1 --node-up n2").out
         )
+
+
+def test_update_keeps_an_administrators_resources_with_similar_names(shell: Shell):
+    shell.must(
+        APP,
+        "resource create x-route ocf:heartbeat:Route destination=default --group x --force",
+        "resource create x-ip ocf:heartbeat:IPaddr2 ip=192.0.2.7 --force",
+    )
+    before = shell.path.read_bytes()
+    shell.must(f"{APP} --update")
+    assert shell.path.read_bytes() == before
+    assert "another resource has it" in shell(f"{APP} via=/bin/m --update").err
