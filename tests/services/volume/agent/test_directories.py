@@ -103,12 +103,12 @@ def test_seal_keeps_the_original_and_stops_even_root(directory):
     os.chown(directory, 1234, 4321)
     for _ in range(2):
         seal(str(directory), "v")
+        with pytest.raises(PermissionError):
+            (directory / "db").write_text("a second set")
 
     assert list_originals(str(directory)) == [f"{directory}.before-pcsx"]
     assert Path(f"{directory}.before-pcsx/db").read_text() == "three orders"
     assert (read_seal(str(directory)), directory.stat().st_uid) == ("v", 1234)
-    with pytest.raises(PermissionError):
-        (directory / "db").write_text("a second set")
 
 
 def test_files_written_into_an_opened_seal_are_set_aside(directory):
