@@ -82,7 +82,10 @@ class ReadableReplicas(MemberPart):
         # A change during a promotion would make the DC plan again, while clients are waiting.
         own = state.node_table.nodes.get(state.me)
         last = None if own is None else own.history.slots(id).get(f"{id}_last_0")
-        if own is None or last is None or last.status == PENDING:
+        if own is None or last is None:
+            return current
+        # After a stop, the daemon may exit at once, and its next run would inherit the verdict.
+        if last.status == PENDING and last.task != "stop":
             return current
 
         role = steady_role(own.history, id)

@@ -31,8 +31,8 @@ class Rig:
         self.state.ledger.replica.cib.section.return_value = etree.fromstring(resources)
         self.part.news_handlers()[CibApplied](None, MagicMock(ms=0))
 
-    def set(self, node, role, offset="", status=0):
-        slots = {"server_last_0": SimpleNamespace(status=status)}
+    def set(self, node, role, offset="", status=0, task="promote"):
+        slots = {"server_last_0": SimpleNamespace(status=status, task=task)}
         self.state.node_table.nodes[node] = SimpleNamespace(
             present=True,
             history=SimpleNamespace(role=role, slots=lambda _: slots),
@@ -76,7 +76,7 @@ def test_attribute_goes_with_the_instance_or_the_setting(rig, is_configured):
     rig.set(1, "Unpromoted", "applied 50")
     assert rig.verdict() == "replica"
     if is_configured:
-        rig.set(1, None)
+        rig.set(1, None, status=PENDING, task="stop")
     else:
         rig.configure("<resources/>")
     assert rig.verdict() == ""
