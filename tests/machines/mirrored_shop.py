@@ -82,16 +82,21 @@ class Shop:
     def writer(self, pause_s: float = 0.1) -> NumberWriter:
         return NumberWriter(self.write, pause_s)
 
+    def list_numbers(self) -> set[int] | None:
+        """Return the numbers that the program has, or None if it does not answer."""
+        answer = self.ask("list", timeout_s=10)
+        return None if answer is None else set(map(int, answer.split()))
+
     def count_lost(self, writer: NumberWriter) -> int:
         """Return how many acknowledged numbers the program does not have."""
         acknowledged = set(writer.acknowledged)
         assert acknowledged
 
         deadline = time.monotonic() + PATIENCE_S
-        while (answer := self.ask("list", timeout_s=10)) is None:
+        while (stored := self.list_numbers()) is None:
             assert time.monotonic() < deadline, "the program does not answer"
             time.sleep(1)
-        return len(acknowledged - set(map(int, answer.split())))
+        return len(acknowledged - stored)
 
     def drbd(self, node: str) -> str:
         """Return what the kernel says, such as `Connected Primary/Secondary UpToDate/UpToDate`."""

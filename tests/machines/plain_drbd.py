@@ -64,6 +64,9 @@ class PlainDrbd:
     backing: Backing
     primary: str = "n1"
     size: str = "400M"
+    """The size of a loop device."""
+    device: str = "/dev/ubdb"
+    """The raw disk."""
 
     @property
     def name(self) -> str:
@@ -74,7 +77,7 @@ class PlainDrbd:
         return f"/mnt/{self.name}"
 
     def create(self) -> None:
-        disk = "/dev/ubdb"
+        disk = self.device
         meta_disk = "internal"
         if self.backing is not Backing.RAW_DISK:
             disk = self._attach_file(20 + 2 * self.minor, self.size)
@@ -108,7 +111,9 @@ class PlainDrbd:
 
     def remove(self) -> None:
         self.machines.run(self.primary, f"umount {self.directory}")
-        self.machines.everywhere(f"drbdadm down {self.name}", NODES)
+        self.machines.everywhere(
+            f"drbdadm down {self.name} && rm /etc/drbd.d/{self.name}.res", NODES
+        )
 
     def _attach_file(self, number: int, size: str) -> str:
         device = f"/dev/loop{number}"

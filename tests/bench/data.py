@@ -1,0 +1,161 @@
+"""What `data=` costs: `python -m tests.bench.data [RUNS]`. Needs root and User-mode Linux.
+
+Three machines with their own kernel run a SQLite program, first without `data=` and then with it.
+Their disks flush to the host's disk. They have one processor each, and no AES instructions.
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+import time
+from collections.abc import Callable
+from statistics import median
+from typing import Final
+
+from tabulate import tabulate
+
+from tests.machines.mirrored_shop import DIRECTORY, Shop
+from tests.machines.plain_drbd import COMMIT_RATES, Backing, PlainDrbd
+from tests.machines.rig import until
+from tests.machines.scenario import PATIENCE_S
+from tests.machines.volume_support import volume_cluster
+
+SIZE_MIB: Final = 256
+QUIET_S: Final = 10
+"""The pause before a measurement, in which the checks that follow a start come to an end."""
+PARTITION: Final = "addpart /dev/ubdb 1 2048 400000 && addpart /dev/ubdb 2 524288 400000"
+
+
+def measure_memory_mb(shop: Shop, runs: int) -> dict[str, float]:
+    """Return what each node uses, in its kernel and its processes, without reclaimable caches."""
+
+    def sample(node: str) -> float:
+        shown = shop.cluster.run("sync; echo 3 >/proc/sys/vm/drop_caches; cat /proc/meminfo", node)
+        kib = {line.split(":")[0]: int(line.split()[1]) for line in shown.splitlines()}
+        caches = kib["Buffers"] + kib["Cached"] - kib["Shmem"] + kib["SReclaimable"]
+        time.sleep(2)
+        return (kib["MemTotal"] - kib["MemFree"] - caches) * 1024 / 1e6
+
+    time.sleep(QUIET_S)
+    return {node: median(sample(node) for _ in range(runs)) for node in shop.machines.nodes}
+
+
+def measure_pause_s(shop: Shop, victim: str) -> float:
+    """Return the longest time without a write after *victim* has lost power."""
+    time.sleep(QUIET_S)
+    is_dc = shop.cluster.dc() == victim
+    with shop.writer(pause_s=0.05) as writer:
+        writer.wait_for_a_success()
+        with shop.machines.unplugged(victim):
+            cut_at = time.monotonic()
+            writer.wait_for_a_success()
+
+    pause_s = writer.longest_gap_s(cut_at)
+    print(f"{victim} lost (DC: {is_dc}): {pause_s:.1f} s, {describe_load()}", flush=True)
+
+    shop.machines.boot(victim)
+    until(lambda: len(shop.cluster.online()) == 3, PATIENCE_S, f"{victim} is back", 3)
+    return pause_s
+
+
+def measure_commits(shop: Shop, runs: int) -> dict[str, list[float]]:
+    """Return the commit rates of volumes and of DRBD without pcsx, all from n1 to n2."""
+    machines = shop.machines
+    machines.everywhere(PARTITION)
+    machines.put("/usr/local/bin/commit-rates", COMMIT_RATES)
+
+    raw = PlainDrbd(machines, 0, Backing.RAW_DISK, device="/dev/ubdb1")
+    loop = PlainDrbd(machines, 1, Backing.DIRECT_LOOP, size="128M")
+    raw.create()
+    loop.create()
+    shop.cluster.run(
+        "pcsx recipe app idle 'command=/bin/sleep infinity' data=/var/lib/idle "
+        f"device=/dev/ubdb2 source=n1 --wait={PATIENCE_S}"
+    )
+
+    def are_all_mirrored() -> bool:
+        return shop.cluster.run("cat /proc/drbd", "n2").count("Secondary/Primary ds:UpToDate/") == 4
+
+    until(are_all_mirrored, PATIENCE_S, "n2 has a current copy of each mirror", 3)
+    time.sleep(QUIET_S)
+
+    directories = {
+        "raw": raw.directory,
+        "loop": loop.directory,
+        "file": DIRECTORY,
+        "device": "/var/lib/idle",
+    }
+    line = f"commit-rates 15 {' '.join(directories.values())}"
+    rates = [list(map(float, shop.cluster.run(line, "n1").split())) for _ in range(runs)]
+    print(f"commits per second {list(directories)}: {rates}, {describe_load()}", flush=True)
+
+    raw.remove()
+    loop.remove()
+    shop.cluster.run(f"pcsx resource delete idle idle-data --force --wait={PATIENCE_S}")
+    machines.everywhere("rm -rf /run/pcsx-volumes/idle-*")
+    return dict(zip(directories, map(list, zip(*rates, strict=True)), strict=True))
+
+
+def measure_resync_mb_s(shop: Shop) -> float:
+    primary, _ = shop.wait_until_mirrored()
+    device = f"$(findmnt --noheadings --nofsroot --output SOURCE {DIRECTORY})"
+    with shop.writer(pause_s=0.05):
+        began = time.monotonic()
+        shop.cluster.run(
+            f"drbdsetup invalidate-remote {device} && drbdsetup wait-sync {device}", primary
+        )
+        rate = SIZE_MIB * 2**20 / 1e6 / (time.monotonic() - began)
+
+    assert shop.drbd(primary).endswith("UpToDate/UpToDate")
+    print(f"resync: {rate:.1f} MB/s, {describe_load()}", flush=True)
+    return rate
+
+
+def describe_load() -> str:
+    return f"load average {os.getloadavg()[0]:.1f}"
+
+
+def main() -> None:
+    runs = int(sys.argv[1]) if len(sys.argv) > 1 else 3
+
+    def repeat(measure: Callable[[], float]) -> float:
+        return median(measure() for _ in range(runs))
+
+    with volume_cluster("bench-data", profile="standard", has_write_cache=False) as cluster:
+        shop = Shop(cluster)
+        shop.create("data=none")
+        plain_failover_s = repeat(lambda: measure_pause_s(shop, cluster.place("shop-server")))
+
+        cluster.run(f"pcsx resource move shop n1 --wait={PATIENCE_S}; pcsx resource clear shop")
+        plain_memory = measure_memory_mb(shop, runs)
+
+        shop.create(f"data={DIRECTORY} size={SIZE_MIB}M source=n1 --update")
+        shop.wait_until_mirrored()
+        memory = measure_memory_mb(shop, runs)
+        print(f"memory in MB: {plain_memory} without data=, {memory} with it", flush=True)
+
+        commits = measure_commits(shop, runs)
+        resync_mb_s = repeat(lambda: measure_resync_mb_s(shop))
+        standby_pause_s = repeat(lambda: measure_pause_s(shop, shop.wait_until_mirrored()[1]))
+        failover_s = repeat(lambda: measure_pause_s(shop, shop.wait_until_mirrored()[0]))
+
+    def share(name: str) -> float:
+        return median(rate / raw for rate, raw in zip(commits[name], commits["raw"], strict=True))
+
+    rows = [
+        ("commits per second, DRBD by hand on raw disks", median(commits["raw"]), ""),
+        ("  share of that, DRBD by hand on a loop device", share("loop"), ""),
+        ("  share of that, volume in a file", share("file"), "at least 0.8"),
+        ("  share of that, volume with device=", share("device"), "at least 0.8"),
+        ("pause after losing the standby, s", standby_pause_s, "at most 6"),
+        ("failover without data=, s", plain_failover_s, ""),
+        ("  longer with data=, s", failover_s - plain_failover_s, "at most 3"),
+        ("resync under a writer, MB/s", resync_mb_s, "at least 10"),
+        ("more memory, MB", max(memory[n] - plain_memory[n] for n in memory), "at most 15"),
+    ]
+    print(tabulate(rows, ("", "median", "goal"), floatfmt=".2f"))
+
+
+if __name__ == "__main__":
+    main()
