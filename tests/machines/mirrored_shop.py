@@ -20,6 +20,11 @@ MIRROR_PORT: Final = 7800
 DIRECTORY: Final = "/var/lib/shop"
 ROW: Final = "order of a customer"
 """Each row has this text."""
+BLOCK_MIRROR: Final = f"""
+tc qdisc add dev eth0 ingress
+tc filter add dev eth0 ingress protocol ip u32 match ip dport {MIRROR_PORT} 0xffff action drop
+tc filter add dev eth0 ingress protocol ipv6 u32 match ip6 dport {MIRROR_PORT} 0xffff action drop
+"""
 PROGRAM: Final = f"""#!/usr/bin/python3
 # A line with a number stores it, and is answered once that is durable. "list" returns all numbers.
 import socketserver, sqlite3, threading
@@ -144,14 +149,13 @@ class Shop:
 
     @contextlib.contextmanager
     def broken_mirror(self, node: str) -> Iterator[None]:
-        """Block the mirror's port on *node*, as a firewall would, until the end or its reboot."""
-        rule = f"for v in 4 6; do ip -$v rule {{}} ipproto udp dport {MIRROR_PORT} blackhole; done"
-        self.machines.run(node, rule.format("add"), check=False)
+        """Drop the mirror's packets on *node*, as a firewall would, until the end or its reboot."""
+        self.machines.run(node, BLOCK_MIRROR, check=False)
         try:
             yield
         finally:
             if self.machines.is_on(node):
-                self.machines.run(node, rule.format("del"), check=False)
+                self.machines.run(node, "tc qdisc del dev eth0 ingress", check=False)
 
     def list_split_brains(self) -> list[str]:
         """Return what the kernels have said about a split brain, in any of their boots."""
