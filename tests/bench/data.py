@@ -10,6 +10,7 @@ import os
 import sys
 import time
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from statistics import median
 from typing import Final
 
@@ -37,8 +38,22 @@ def measure_memory_mb(shop: Shop, runs: int) -> dict[str, float]:
         time.sleep(2)
         return (kib["MemTotal"] - kib["MemFree"] - caches) * 1024 / 1e6
 
+    def measure(node: str) -> float:
+        return median(sample(node) for _ in range(runs))
+
     time.sleep(QUIET_S)
-    return {node: median(sample(node) for _ in range(runs)) for node in shop.machines.nodes}
+    with ThreadPoolExecutor() as threads:
+        nodes = shop.machines.nodes
+        return dict(zip(nodes, threads.map(measure, nodes), strict=True))
+
+
+def measure_module_mb(shop: Shop, runs: int) -> float:
+    """Return what DRBD's module needs. `drbd-utils` loads it at boot, with or without a volume."""
+    shop.machines.everywhere("rmmod drbd")
+    unloaded = measure_memory_mb(shop, runs)
+    shop.machines.everywhere("modprobe drbd")
+    loaded = measure_memory_mb(shop, runs)
+    return median(loaded[node] - unloaded[node] for node in loaded)
 
 
 def measure_pause_s(shop: Shop, victim: str) -> float:
@@ -128,6 +143,7 @@ def main() -> None:
         plain_failover_s = repeat(lambda: measure_pause_s(shop, cluster.place("shop-server")))
 
         cluster.run(f"pcsx resource move shop n1 --wait={PATIENCE_S}; pcsx resource clear shop")
+        module_mb = measure_module_mb(shop, runs)
         plain_memory = measure_memory_mb(shop, runs)
 
         shop.create(f"data={DIRECTORY} size={SIZE_MIB}M source=n1 --update")
@@ -153,6 +169,7 @@ def main() -> None:
         ("  longer with data=, s", failover_s - plain_failover_s, "at most 3"),
         ("resync under a writer, MB/s", resync_mb_s, "at least 10"),
         ("more memory, MB", max(memory[n] - plain_memory[n] for n in memory), "at most 15"),
+        ("  and for DRBD's module, MB", module_mb, ""),
     ]
     print(tabulate(rows, ("", "median", "goal"), floatfmt=".2f"))
 

@@ -55,7 +55,7 @@ def wait_until_refused(shop: Shop, node: str) -> None:
         return is_fenced and f"on {node}: its copy is stale" in " ".join(status.split())
 
     until(is_explained, PATIENCE_S, f"{node} reports its stale copy", 5)
-    shop.cluster.run("crm_resource --wait", node)
+    shop.cluster.run(f"pcsx status wait {PATIENCE_S}", node)
     assert "Secondary/Unknown" in shop.drbd(node)
     assert not shop.write(time.time_ns())
 
