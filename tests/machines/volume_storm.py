@@ -82,6 +82,8 @@ class VolumeStorm:
             "drain the primary": self._drain,
             "cut all power": self.cut_all_power,
         }
+        if not shop.cluster.has_witness:
+            self.faults["lose the standby until it is replaced"] = self._replace_standby
         self._deck: list[str] = []
 
     # Faults
@@ -108,6 +110,17 @@ class VolumeStorm:
         with self.machines.unplugged(self._primary):
             self._wait_for_a_write(limit_s=50)
             self._look_for_losses()
+
+    def _replace_standby(self) -> None:
+        update = "pcsx resource update shop-volume rebuild_after="
+        self._run_anywhere(f"{update}20s")
+        self._repairs.callback(self._run_anywhere, update)
+
+        # An earlier fault of the round may keep the spare from taking over.
+        with self.machines.unplugged(self._standby), contextlib.suppress(TimedOut):
+            time.sleep(20)
+            until(self.shop.find_copies, 150, "the spare has a copy", 10)
+            self.counts["rebuilt copies"] += 1
 
     def _drain(self) -> None:
         node = self._primary

@@ -26,7 +26,7 @@ from pcsx.system import agent_key
 from .closed_connections import discard_unsent_data
 from .esp_socket import hold_socket, release_socket
 from .ipsec import KEY_BYTES, Ipsec, IpsecPolicy, SecurityAssociation
-from .key_exchange import NONCE_BYTES, KeyMemory, KeyOffer, LinkEnds, plan_keys
+from .key_exchange import NONCE_BYTES, KeyMemory, LinkEnds, LinkOffer, plan_keys
 
 _DIRECTORY: Final = f"{RUN_DIRECTORY}/.links"
 
@@ -174,7 +174,7 @@ def _update_keys(link: MirrorLink, ends: LinkEnds, ipsec: Ipsec) -> MirrorLinkSt
         cluster_key,
         notes.keys,
         packets=packets,
-        peer_offer=KeyOffer.parse(offers.get(link.peer, "")),
+        peer_offer=LinkOffer.parse(offers.get(link.peer, "")),
         fresh_nonce=os.urandom(NONCE_BYTES).hex(),
         now=time.monotonic(),
     )

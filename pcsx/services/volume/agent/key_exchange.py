@@ -1,6 +1,6 @@
 """Decide which keys the mirror's link uses. This module changes nothing.
 
-Each end draws a *nonce*, and publishes it in a `KeyOffer` that the cluster carries to the other.
+Each end draws a *nonce*, and publishes it in a `LinkOffer` that the cluster carries to the other.
 The keys of both directions follow from the two nonces and the cluster's key, so no secret is sent.
 
 The kernel begins each security association (SA) with sequence number 1. Installing a key twice
@@ -38,7 +38,7 @@ class LinkEnds(NamedTuple):
     peer: bytes
 
 
-class KeyOffer(NamedTuple):
+class LinkOffer(NamedTuple):
     """What one end publishes. None of it is secret."""
 
     nonce: str
@@ -54,7 +54,7 @@ class KeyOffer(NamedTuple):
         return f"{self.nonce}:{self.proof}:{receives}:{self.sends:08x}"
 
     @classmethod
-    def parse(cls, text: str) -> KeyOffer | None:
+    def parse(cls, text: str) -> LinkOffer | None:
         """Return the offer in *text*, or None if it has none."""
         match = re.fullmatch("([0-9a-f]{32}):([0-9a-f]{16}):([0-9a-f,]*):([0-9a-f]{8})", text)
         if match is None:
@@ -81,7 +81,7 @@ class KeyPlan(NamedTuple):
     memory: KeyMemory
     add: Mapping[SecurityAssociation, bytes]
     delete: frozenset[SecurityAssociation]
-    offer: KeyOffer
+    offer: LinkOffer
     is_agreed: bool
     """Whether each end can decrypt what the other sends."""
 
@@ -99,7 +99,7 @@ def plan_keys(
     memory: KeyMemory,
     *,
     packets: Mapping[SecurityAssociation, int],
-    peer_offer: KeyOffer | None,
+    peer_offer: LinkOffer | None,
     fresh_nonce: str,
     now: float,
 ) -> KeyPlan:
@@ -130,7 +130,7 @@ def plan_keys(
     if kept <= current:
         memory = memory._replace(key_changed_at=None)
 
-    offer = KeyOffer(
+    offer = LinkOffer(
         nonce=memory.nonce,
         proof=_prove(ends, cluster_key, memory.nonce),
         receives=tuple(sorted(sa.spi for sa in kept if sa.source == ends.peer)),
@@ -161,7 +161,7 @@ def _is_spent(
 
 
 def _switch_to(
-    session: _Session, existing: set[SecurityAssociation], peer: KeyOffer
+    session: _Session, existing: set[SecurityAssociation], peer: LinkOffer
 ) -> set[SecurityAssociation]:
     """Return the SAs to have on the way from those *existing* to those of *session*."""
     inbound = {sa for sa in existing if sa.source == session.inbound.source}
@@ -198,5 +198,5 @@ def _prove(ends: LinkEnds, cluster_key: bytes, nonce: str) -> str:
     return hmac.digest(cluster_key, context.encode(), "sha256")[:8].hex()
 
 
-def _has_same_key(ends: LinkEnds, cluster_key: bytes, offer: KeyOffer) -> bool:
+def _has_same_key(ends: LinkEnds, cluster_key: bytes, offer: LinkOffer) -> bool:
     return hmac.compare_digest(offer.proof, _prove(ends, cluster_key, offer.nonce))

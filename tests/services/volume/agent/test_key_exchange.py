@@ -12,8 +12,8 @@ from pcsx.services.volume.agent.key_exchange import (
     OLD_KEY_GRACE_S,
     REKEY_PACKETS,
     KeyMemory,
-    KeyOffer,
     LinkEnds,
+    LinkOffer,
     plan_keys,
 )
 
@@ -41,7 +41,7 @@ class End:
             self.cluster_key,
             self.memory,
             packets={sa: self.packets.get(sa, 0) for sa in self.keys},
-            peer_offer=KeyOffer.parse(peer.offers[-1] if offer is None else offer),
+            peer_offer=LinkOffer.parse(peer.offers[-1] if offer is None else offer),
             fresh_nonce=random.randbytes(16).hex(),
             now=now,
         )
@@ -191,4 +191,4 @@ def test_no_key_is_installed_twice_whatever_happens(seed: int):
 
 @pytest.mark.parametrize("text", ["", "x", "a" * 32 + ":" + "b" * 16 + ":zz:00000000"])
 def test_damaged_offer_is_none(text: str):
-    assert KeyOffer.parse(text) is None
+    assert LinkOffer.parse(text) is None
