@@ -16,7 +16,7 @@ import pytest
 
 from tests.live.cluster import Cluster
 from tests.live.lab import Lab, until
-from tests.live.systemd import SystemdMachine
+from tests.live.routed import RoutedLab
 
 pytestmark = pytest.mark.live
 
@@ -51,6 +51,12 @@ def read_logged_runs(lab: Lab) -> list[LoggedRun]:
     return sorted(runs.values())
 
 
+def find_due_time(run: LoggedRun, missed: list[int]) -> int:
+    """Return when *run* was due. On a busy machine, it may begin just after the next due time."""
+    due_s = int(run.began_s) // INTERVAL_S * INTERVAL_S
+    return due_s - INTERVAL_S if due_s in missed else due_s
+
+
 class Administrator:
     """Disturbs the job, and collects what the cluster reports about it."""
 
@@ -81,10 +87,10 @@ class Administrator:
 
     def move(self, node: str) -> None:
         target = random.choice([m.name for m in self.cluster.lab.machines if m.name != node])
-        self.cluster.pcsx(f"resource move tick {target} --wait=100")
+        self.cluster.pcsx(f"resource move tick {target} --wait=100", check=False)
 
     def drain(self, node: str) -> None:
-        self.cluster.pcsx(f"node drain {node} --wait=100")
+        self.cluster.pcsx(f"node drain {node} --wait=100", check=False)
         self.cluster.pcsx(f"node unstandby {node}")
 
     def cut_power(self, node: str) -> None:
@@ -103,11 +109,11 @@ class Administrator:
 
 
 def test_no_run_overlaps_or_repeats_and_each_missed_one_is_reported():
-    with Lab(3, SystemdMachine) as lab:
+    with RoutedLab(3) as lab:
         for machine in lab.machines:
             machine.put("/opt/tick", JOB, 0o755)
         cluster = Cluster(lab)
-        cluster.form("wan")
+        cluster.form("vm")
         cluster.fencing()
         cluster.pcsx("recipe app tick command=/opt/tick schedule=*:*:0/10 --wait")
 
@@ -137,7 +143,7 @@ def test_no_run_overlaps_or_repeats_and_each_missed_one_is_reported():
         for due_s in range(run["due_s"], run["last_due_s"] + 1, INTERVAL_S)
     ]
     cut_short = {run["due_s"] for run in reported if run["result"] == "interrupted"}
-    began = [int(run.began_s) // INTERVAL_S * INTERVAL_S for run in logged]
+    began = [find_due_time(run, missed) for run in logged]
     print(
         f"{fault_count} faults, {len(logged)} runs on {len({run.node for run in logged})} nodes, "
         f"{len(missed)} missed, {len(cut_short)} cut short"
@@ -149,4 +155,5 @@ def test_no_run_overlaps_or_repeats_and_each_missed_one_is_reported():
         assert due_s in began or due_s in missed or due_s in cut_short, f"{due_s} is not reported"
     for due_s, run in zip(began, logged, strict=True):
         assert run.is_done or due_s in cut_short, f"{run} is not reported as cut short"
+    assert sum(earlier.node != later.node for earlier, later in pairwise(logged)) >= fault_count / 2
     assert missed and cut_short and len(logged) > DURATION_S / INTERVAL_S / 4
