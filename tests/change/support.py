@@ -10,6 +10,7 @@ import pytest
 from pcsx.errors import Failed
 from pcsx.protocol import Changes, GetStatus, QuorumInfo, Request
 from pcsx.readiness.machine.facts import MachineFacts
+from pcsx.services.volume.settings import PARAMETERS as VOLUME_PARAMETERS
 from tests.shell.change_check_support import Cluster
 from tests.shell.support import AGENTS, Ran, Shell
 
@@ -20,6 +21,7 @@ MORE_AGENTS = {
     "ocf:pcsx:vm": {"parameters": {"definition": {"type": "string"}}},
     "ocf:heartbeat:IPaddr2": {"parameters": {"ip": {"type": "string"}, "nic": {"type": "string"}}},
     "ocf:heartbeat:IPv6addr": {"parameters": {"ipv6addr": {"type": "string"}}},
+    "ocf:pcsx:volume": {"parameters": {name: {"type": "string"} for name in VOLUME_PARAMETERS}},
 }
 KEEPALIVED = ["198.51.100.77/24", "dev", "eth0", "2001:DB8::77/64"]
 """The virtual IPs of a keepalived on n1."""

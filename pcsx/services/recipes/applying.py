@@ -130,7 +130,7 @@ class RecipeRun:
         if existing or self._recipe.is_declarative:
             session.workspace = Workspace(unseal(pruned))
         if existing and not (self._recipe.is_declarative or self._run.flag("update")):
-            require_update(self._run, self._values["id"], session.base, pruned)
+            require_update(self._run, self._values.get("id", existing[0]), session.base, pruned)
             # An operator or an older release may have omitted the health checks; do not add them.
             text = _HEALTH_CHECK.sub("", text)
 

@@ -43,13 +43,16 @@ ALONE = [
     if type_
     not in (
         "app",
+        "compose",
         "hetzner-ip",
+        "job",
         "nfsstate",
         "postgresql",
         "redis",
         "move-address",
         "virtual-ip",
         "vm",
+        "volume",
     )
 ]
 """The agents that need no cluster and no service; tests/machines runs the others."""

@@ -41,7 +41,9 @@ def search(home, monkeypatch):
         "InactiveExitTimestampMonotonic": str(int((time.monotonic() - 1) * 1e6)),
     }
     mounts = []
-    node = SimpleNamespace(lines=lambda _path: mounts, unit_properties=lambda *_: unit)
+    node = SimpleNamespace(
+        lines=lambda _path: mounts, unit_properties=lambda *_: unit, program=lambda _name: ""
+    )
 
     def run(check=CHECK, activity=RUNNING, previous=None, files=()):
         descriptors = [file.fileno() for file in files]

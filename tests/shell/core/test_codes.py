@@ -15,7 +15,9 @@ __all__ = ["shell"]
 
 ROOT = Path(__file__).parents[3] / "pcsx"
 CODE = re.compile(r"[a-z][a-z0-9]*(-[a-z0-9]+)*")
-FIRST = frozenset(("error", "warning", "info", "_error", "no_such", "refuse", "_refused"))
+FIRST = frozenset(
+    ("error", "warning", "info", "_error", "no_such", "refuse", "_refuse", "_refused")
+)
 """Functions that take a code first; `refuse` of a text being read takes it second."""
 PARTS = ("ring", "pe", "status", "sam", "agent", "messages.py")
 """Where these names mean something else."""
@@ -24,7 +26,7 @@ PARTS = ("ring", "pe", "status", "sam", "agent", "messages.py")
 def _codes(path: Path) -> Iterator[str]:
     for node in ast.walk(ast.parse(path.read_text())):
         match node:
-            case ast.AnnAssign(target=ast.Name("code"), value=ast.Constant(str(code))):
+            case ast.AnnAssign(target=ast.Name("code" | "_CODE"), value=ast.Constant(str(code))):
                 yield code
             case ast.Assign([ast.Name("code")], ast.Constant(str(code))) if CODE.fullmatch(code):
                 yield code

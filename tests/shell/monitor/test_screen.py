@@ -20,6 +20,7 @@ def resource(id: str, *nodes: str, **more: Any) -> dict[str, Any]:
         "id": id,
         "name": id,
         "kind": "primitive",
+        "agent": "ocf:pcsx:dummy",
         "role": "Started" if nodes else "Stopped",
         "nodes": list(nodes),
         "failed": False,

@@ -28,17 +28,17 @@ them on the promoted node. To configure it, run `pcsx recipe app` with data=.</l
 <parameter name="standby" reloadable="1">
 <longdesc lang="en">The node that gets the second copy, if it is ready when one is needed.</longdesc>
 <shortdesc lang="en">Preferred standby</shortdesc>
-<content type="string"/>
+<content type="string" default=""/>
 </parameter>
 <parameter name="size" reloadable="1">
 <longdesc lang="en">The size of the backing file, such as 10G. It can grow, but not shrink.</longdesc>
 <shortdesc lang="en">Size</shortdesc>
-<content type="string"/>
+<content type="string" default=""/>
 </parameter>
 <parameter name="device">
 <longdesc lang="en">An empty block device on each node, instead of a backing file.</longdesc>
 <shortdesc lang="en">Block device</shortdesc>
-<content type="string"/>
+<content type="string" default=""/>
 </parameter>
 <parameter name="minor" required="1" unique-group="minor">
 <longdesc lang="en">The number of the DRBD device.</longdesc>

@@ -21,8 +21,8 @@ from pcsx.services.ocf.files import read, remove, sync
 MARKER: Final = "DATA-IS-ON-A-PCSX-VOLUME"
 ORIGINAL_SUFFIX: Final = ".before-pcsx"
 _EXPLANATION: Final = """\
-The data of this directory is on the pcsx volume that the first line names. It is mounted here only
-on the node that runs the service. To see where that is, run: pcsx volume status
+The data of this directory is on the volume that the first line names. It is mounted here only on
+the node that runs the service. To see where that is, run: pcsx volume status
 
 If the volume or the cluster has been deleted, the data is still in /var/lib/pcsx-volumes, or on the
 volume's device. To get it back, run `pcsx recipe app` with this directory in data=.
