@@ -20,7 +20,7 @@ _SOCK_DESTROY: Final = 21
 _CLOSED_STATES: Final = sum(1 << state for state in (4, 9, 11))
 """FIN_WAIT1, LAST_ACK and CLOSING."""
 _REQUEST: Final = struct.Struct("=BBxxI48s")
-_REPLY: Final = struct.Struct("=4x48s8xI")
+_REPLY: Final = struct.Struct("=2xBx48s8xI")
 _SOCKET_ID: Final = struct.Struct("!HH16s16s")
 
 
@@ -29,8 +29,11 @@ def discard_unsent_data(policy: IpsecPolicy) -> None:
     query = (family_of(policy.source), socket.IPPROTO_TCP, _CLOSED_STATES)
     listing = _REQUEST.pack(*query, b"")
     for message in request(_SOCK_DIAG_BY_FAMILY, listing, NLM_F_DUMP, _NETLINK_SOCK_DIAG):
-        socket_id, unsent_bytes = _REPLY.unpack_from(message)
-        if unsent_bytes > 1 and _matches(policy, socket_id):  # the FIN counts as one byte
+        timer, socket_id, unsent_bytes = _REPLY.unpack_from(message)
+
+        # Some kernels stop the timers of DRBD's closed sockets, which then linger but never send.
+        will_send = timer != 0 and unsent_bytes > 1  # the FIN counts as one byte
+        if will_send and _matches(policy, socket_id):
             with contextlib.suppress(FileNotFoundError):  # it has ended in the meantime
                 body = _REQUEST.pack(*query, socket_id)
                 request(_SOCK_DESTROY, body, protocol=_NETLINK_SOCK_DIAG)

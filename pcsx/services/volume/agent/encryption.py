@@ -100,8 +100,8 @@ def check_kernel(name: str, address: str) -> None:
         raise ActionFailed(_explain(error)) from None
 
 
-def unprotect(name: str) -> None:
-    """Undo `protect`, if it has been called. From then on, the port carries clear text."""
+def unprotect(name: str, *, allows_clear_text: bool = False) -> None:
+    """Undo `protect`, if it has been called. DRBD must not use the port, unless in clear text."""
     if not os.path.exists(_notes_path(name)):
         return
 
@@ -112,7 +112,13 @@ def unprotect(name: str) -> None:
         ipsec = Ipsec(_reqid(name))
         for association in ipsec.list_associations():
             ipsec.delete_association(association)
-        _delete_policies(ipsec)
+
+        policies = ipsec.list_policies()
+        for policy in policies:
+            if not policy.is_inbound and not allows_clear_text:
+                discard_unsent_data(policy)
+        for policy in policies:
+            ipsec.delete_policy(policy)
         remove(_notes_path(name))
 
     with contextlib.suppress(ActionFailed):
@@ -142,15 +148,6 @@ def _list_policies(ends: LinkEnds) -> set[IpsecPolicy]:
             ),
         }
     return policies
-
-
-def _delete_policies(ipsec: Ipsec) -> None:
-    policies = ipsec.list_policies()
-    for policy in policies:
-        if not policy.is_inbound:
-            discard_unsent_data(policy)
-    for policy in policies:
-        ipsec.delete_policy(policy)
 
 
 def _update_keys(link: MirrorLink, ends: LinkEnds, ipsec: Ipsec) -> MirrorLinkState:

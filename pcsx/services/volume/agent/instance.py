@@ -163,7 +163,7 @@ class VolumeInstance:
         """Keep the link encrypted if that is wanted, and return whether DRBD may use it."""
         settings = self.settings
         if not settings.is_encrypted:
-            encryption.unprotect(settings.name)
+            encryption.unprotect(settings.name, allows_clear_text=True)
             return True
 
         address = self.cluster.addresses[self.node]

@@ -122,10 +122,9 @@ def test_node_without_a_cluster_key_drops_its_keys(kernel: Kernel, tmp_path: Pat
 
 def test_policies_stay_while_a_closed_connection_could_send(kernel: Kernel, monkeypatch):
     protect(N1)
-    with monkeypatch.context() as patch:
-        patch.setattr(encryption, "discard_unsent_data", failing(errno.EOPNOTSUPP))
-        unprotect("shop")
+    monkeypatch.setattr(encryption, "discard_unsent_data", failing(errno.EOPNOTSUPP))
+    unprotect("shop")
     assert kernel.policies and not kernel.associations
 
-    unprotect("shop")
+    unprotect("shop", allows_clear_text=True)
     assert not kernel.policies
