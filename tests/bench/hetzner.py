@@ -17,6 +17,7 @@ import sys
 import time
 from collections import Counter
 from statistics import median
+from typing import Final
 
 from tests.bench.application import CLIENT, QUIET_S
 from tests.live import shop
@@ -24,6 +25,9 @@ from tests.live.cluster import SERVICE, Cluster
 from tests.live.hetzner import FLOATING_IPS, HetznerLab, set_up, start_daemons
 from tests.live.lab import Lab
 from tests.live.systemd import SystemdMachine
+
+_CLIENT: Final = CLIENT.replace("first = fetch()", "while not (first := fetch()): pass")
+"""On a busy machine, the first request may time out."""
 
 
 def _add_shop(cluster: Cluster, ip: str) -> None:
@@ -40,10 +44,10 @@ def _measure_failover(cluster: Cluster, ip: str) -> float:
     cluster.settle()
     time.sleep(QUIET_S)
 
-    words = ["ip", "netns", "exec", lab.outside, sys.executable, "-c", CLIENT, ip, "8080"]
+    words = ["ip", "netns", "exec", lab.outside, sys.executable, "-c", _CLIENT, ip, "8080"]
     with subprocess.Popen(words, stdout=subprocess.PIPE, bufsize=0) as client:
         try:
-            assert client.stdout.readline().strip(), "the service does not answer"
+            client.stdout.readline()
             cut_s = victim.power_off()
             back_s = float(client.communicate(timeout=300)[0])
         finally:

@@ -16,7 +16,7 @@ ADDRESSES = (FLOATING_IPS[0], "10.79.0.100", "10.79.0.101")
 PCSX = "env -u PYTHONPATH /usr/local/bin/pcsx"
 INSTALL = """
 set -e
-rm -r /usr/bin/python3* /usr/local/bin/pcsx /etc/systemd/system/pcsx.service
+rm -rf /usr/bin/python3* /usr/local/bin/pcsx /etc/systemd/system/pcsx.service
 systemctl daemon-reload
 /root/pcsx install-unit --now
 """
