@@ -23,6 +23,11 @@ pytestmark = pytest.mark.live
 
 PAGE: Final = "services/data"
 PATIENCE_S: Final = 900
+RELAX: Final = (
+    "sed -E 's/monitor interval=10s timeout=[0-9]+s/monitor interval=180s timeout=180s/; "
+    "s/(start interval=0) timeout=[0-9]+s/\\1 timeout=600s/; "
+    "s/interval=2s/interval=30s start=600s/'"
+)
 
 SHOP: Final = """#!/usr/bin/python3
 import http.server, sqlite3
@@ -205,6 +210,9 @@ def check_seldom(cluster: VolumeCluster, id: str) -> None:
         cluster,
         f"pcsx resource update {id}-volume op monitor interval=40s role=Promoted timeout=180s "
         "op monitor interval=41s timeout=180s",
+    )
+    run(
+        cluster, f"pcsx configure show {id}-ip {id}-server | {RELAX} | pcsx configure load update -"
     )
 
 
