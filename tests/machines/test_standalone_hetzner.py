@@ -14,6 +14,12 @@ pytestmark = pytest.mark.live
 
 ADDRESSES = (FLOATING_IPS[0], "10.79.0.100", "10.79.0.101")
 PCSX = "env -u PYTHONPATH /usr/local/bin/pcsx"
+LIST_LOCKS = """
+import os
+from pcsx.services.hetzner.agent.cluster import alias_lock
+with alias_lock():
+    os.system('/usr/local/bin/pcsx lock list')
+"""
 INSTALL = """
 set -e
 rm -rf /usr/bin/python3* /usr/local/bin/pcsx /etc/systemd/system/pcsx.service
@@ -50,3 +56,8 @@ def test_client_gets_the_service_back_from_a_node_that_is_cut_off(binary: Path):
 
         until(lambda: all(map(is_served, ADDRESSES)), 180, "the addresses have moved", 0.2)
         assert not victim.is_on
+
+        # A move goes on without the lock, so only this shows that the agent can get it.
+        python = "$(find /usr/local/lib/pcsx -path '*/bin/python3' | head -1)"
+        locks = survivor.run(f'{python} -I -c "{LIST_LOCKS}"').out
+        assert f"pcsx-hetzner-aliases: {survivor.name}:" in locks
