@@ -3,6 +3,7 @@
 Run `python -m tests.bench.containers [RUNS]` as root. The machines are namespaces with Debian 13,
 and the stack is a web server with a database. The time counts from the first command until a client
 outside the cluster gets an answer again, and the downtime from the last answer before that.
+Run it on an idle machine. Each move starts several processes, which a busy one slows unevenly.
 """
 
 from __future__ import annotations
@@ -73,6 +74,10 @@ def compare(cluster: Cluster, engine: str, runs: int) -> None:
 
     values = f"compose={FILE} engine={engine} data=none ip={WEB} port=80"
     cluster.run(f"pcsx recipe app shop {values} --wait={LIMIT_S}")
+
+    # Compose's own runs have only restarted containers, so each node creates its own beforehand.
+    cluster.run("pcsx resource move shop n2 && pcsx resource move shop n1")
+
     moves = []
     for _ in range(runs):
         old = cluster.place("shop-server")
