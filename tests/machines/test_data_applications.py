@@ -82,7 +82,10 @@ CONFIGURATION: Final = {
     "/etc/caddy/Caddyfile": (
         f"{{\n skip_install_trust\n}}\nhttps://{NET}.12 {{\n tls internal\n respond trusted\n}}\n"
     ),
-    "/etc/mysql/mariadb.conf.d/99-test.cnf": "[mysqld]\nbind-address=0.0.0.0\n",
+    # By default, InnoDB reserves 8 TB of address space, which User-mode Linux does not have.
+    "/etc/mysql/mariadb.conf.d/99-test.cnf": (
+        "[mysqld]\nbind-address=0.0.0.0\ninnodb_buffer_pool_size_max=128M\n"
+    ),
 }
 APP_INI: Final = """WORK_PATH = /var/lib/gitea
 [database]
