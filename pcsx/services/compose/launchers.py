@@ -50,6 +50,14 @@ class ContainerLaunch(NamedTuple):
             f"{self._suggest_alternative()}"
         )
 
+    @property
+    def job_text(self) -> str:
+        """The same for a scheduled job."""
+        return (
+            f"the job starts a container with {self.command}, which keeps running if the job is "
+            "cut short, and can then overlap the next run. podman run --cgroups=split prevents that"
+        )
+
     def _suggest_alternative(self) -> str:
         if "compose" in self.command:
             return f"Use compose={self.compose_file or 'FILE'} in the recipe app instead"

@@ -131,11 +131,7 @@ def _judge_launcher(name: str, values: Values, node: MachineFacts) -> Finding | 
     if launch is None:
         return None
     if values.get("is_job"):
-        text = (
-            f"the job starts a container with {launch.command}, which keeps running if the job is "
-            "cut short, and can then overlap the next run. podman run --cgroups=split prevents that"
-        )
-        return Finding.warning("recipe-value", name, text)
+        return Finding.warning("recipe-value", name, launch.job_text)
 
     text = f"the {name} is unsafe, because {launch.text}"
     return Finding.error("recipe-value", name, text, force="recipe-value")

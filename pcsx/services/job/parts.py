@@ -185,8 +185,7 @@ def _check_containers(timer: str, nodes: Sequence[MachineFacts]) -> list[Finding
             if settings is None:
                 continue
             if launch := find_unit_launch(node, read_unit(node, settings.service)):
-                text = launch.describe(settings.service)
-                return [Finding.warning("recipe-value", "unit", text)]
+                return [Finding.warning("recipe-value", "unit", launch.job_text)]
     return []
 
 
