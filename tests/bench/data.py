@@ -89,6 +89,14 @@ def measure_commits(shop: Shop, runs: int) -> dict[str, list[float]]:
         f"device=/dev/ubdb2 source=n1 --wait={PATIENCE_S}"
     )
 
+    # The mirrors must use the same two machines, and either other node may have become a standby.
+    for service in ("shop", "idle"):
+        machines.run(
+            "n2",
+            f"grep -qs 'minor' /run/pcsx-volumes/{service}-*/drbd.conf || "
+            f"pcsx volume relocate {service} n2",
+        )
+
     def are_all_mirrored() -> bool:
         return shop.cluster.run("cat /proc/drbd", "n2").count("Secondary/Primary ds:UpToDate/") == 4
 
@@ -108,7 +116,6 @@ def measure_commits(shop: Shop, runs: int) -> dict[str, list[float]]:
     raw.remove()
     loop.remove()
     shop.cluster.run(f"pcsx resource delete idle idle-data --force --wait={PATIENCE_S}")
-    machines.everywhere("rm -rf /run/pcsx-volumes/idle-*")
     return dict(zip(directories, map(list, zip(*rates, strict=True)), strict=True))
 
 

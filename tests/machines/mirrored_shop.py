@@ -107,7 +107,7 @@ class Shop:
         """Return what the kernel says, such as `Connected Primary/Secondary UpToDate/UpToDate`."""
         if not self.machines.is_on(node):
             return ""
-        line = "grep -o 'minor [0-9]*' /run/pcsx-volumes/*/drbd.conf; cat /proc/drbd"
+        line = "grep -o 'minor [0-9]*' /run/pcsx-volumes/shop-*/drbd.conf; cat /proc/drbd"
         shown = self.machines.run(node, line, check=False, timeout_s=20).out
         minor = re.match(r"minor (\d+)", shown)
         state = minor and re.search(rf"^ *{minor[1]}: cs:(\S+) ro:(\S+) ds:(\S+)", shown, re.M)
@@ -117,7 +117,7 @@ class Shop:
         """Return the volume's record as *node* has it."""
         line = "pcsx cluster cib scope=crm_config"
         properties = self.machines.run(node, line, check=False, timeout_s=20).out
-        value = re.search(r'name="pcsx-volume-[^"]+" value="([^"]+)"', properties)
+        value = re.search(r'name="pcsx-volume-shop-[^"]+" value="([^"]+)"', properties)
         return parse_record(value[1].replace("&quot;", '"')) if value else None
 
     def find_copies(self) -> tuple[str, str] | None:

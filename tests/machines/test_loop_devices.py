@@ -25,7 +25,7 @@ cd "$1"
 end=$((SECONDS + $2))
 repeat() {
     echo 1000 >/proc/self/oom_score_adj
-    while ((SECONDS < end)); do timeout $((end - SECONDS + 1)) "$@"; done >/dev/null 2>&1
+    while ((SECONDS < end)); do timeout 20 "$@"; done >/dev/null 2>&1
 }
 
 repeat dd if=/dev/zero of=stream bs=1M count=200 &
@@ -44,7 +44,7 @@ held = []
 while True:
     held.append(b"x" * (1 << 20))
     available_kb = int(open("/proc/meminfo").read().split("MemAvailable:")[1].split()[0])
-    time.sleep(0.1 if available_kb < 10000 else 0)
+    time.sleep(0.3 if available_kb < 20000 else 0)
 ' &
 
 python3 -c '
