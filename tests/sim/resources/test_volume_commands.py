@@ -1,12 +1,16 @@
 """`pcsx volume` on a simulated cluster, whose nodes run the real agent."""
 
 import json
+import threading
+import time
 
 import pytest
 
 from pcsx.errors import Failed
 from pcsx.services.databases.handover import AgentCaller
+from pcsx.services.volume.commands import release
 from pcsx.services.volume.configured import find_volumes
+from pcsx.shell.sources.live import LiveSource
 from tests.sim import volumes as model
 from tests.sim.configurations import POWER
 from tests.sim.planning import Planning
@@ -104,6 +108,8 @@ def record_steps(monkeypatch, volumes, hook=lambda action: None):
         return {"rc": 0, "status": 0}
 
     monkeypatch.setattr(AgentCaller, "call", call)
+    # The simulator is not thread-safe.
+    monkeypatch.setattr(release, "RENEW_S", 3600)
     return steps
 
 
@@ -155,3 +161,27 @@ def test_release_is_abandoned_if_the_service_may_have_written_again(volumes, typ
     record_steps(monkeypatch, volumes, enable)
     assert "enabled during the release" in typed(volumes.cluster, 3, "volume release").err
     assert configured_volumes(volumes.cluster)
+
+
+@pytest.mark.slow
+def test_service_stays_stopped_during_a_long_copy(volumes, typed, monkeypatch):
+    renewals = threading.Semaphore(0)
+    send = LiveSource.call
+
+    def call(source, request, timeout_s=None):
+        reply = send(source, request, timeout_s)
+        if threading.current_thread() is not threading.main_thread():
+            time.sleep(1)  # in the simulator's time
+            renewals.release()
+        return reply
+
+    def copy_slowly(action):
+        if action == "release-copy":
+            assert all(renewals.acquire(timeout=60) for _ in range(20))
+            monkeypatch.setattr(release, "RENEW_S", 3600)
+
+    record_steps(monkeypatch, volumes, copy_slowly)
+    monkeypatch.setattr(release, "RENEW_S", 0.001)
+    monkeypatch.setattr(LiveSource, "call", call)
+
+    assert typed(volumes.cluster, 3, "volume release").status == 0

@@ -6,6 +6,9 @@ if the command dies before its one lasting commit, the cluster starts both again
 
 from __future__ import annotations
 
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from datetime import UTC, datetime
 from posixpath import dirname
 from typing import Final
@@ -18,6 +21,7 @@ from pcsx.cib.edit.confinement import confine
 from pcsx.cib.edit.delete import delete
 from pcsx.cib.edit.properties import set_properties
 from pcsx.errors import Failed, Finding, PcsxError
+from pcsx.protocol import GetStatus
 from pcsx.services.databases.handover import AgentCaller, failure_of
 from pcsx.services.volume.commands.lookup import find_primary, find_volume, read_instances
 from pcsx.services.volume.configured import ConfiguredVolume, find_services, format_size
@@ -34,6 +38,7 @@ from pcsx.shell.procedures.blockers import Blocker
 from pcsx.shell.procedures.session import ProcedureSession, require
 from pcsx.text.listing import listed
 
+RENEW_S: Final = 1.0
 _STEP_S: Final = 600
 _COPY_S: Final = 24 * 3600
 _UNCHANGED: Final = "The data stays on the volume, and the service starts again."
@@ -156,8 +161,28 @@ class VolumeRelease:
         require(find_active, _STEP_S)
 
     def _call(self, action: str, limit_s: int) -> None:
-        if reason := failure_of(self._caller.call(action, self._node, limit_s)):
+        with self._keeping_lease():
+            reply = self._caller.call(action, self._node, limit_s)
+        if reason := failure_of(reply):
             raise Failed(f"on {self._node}, {reason}", _UNCHANGED)
+
+    @contextmanager
+    def _keeping_lease(self) -> Iterator[None]:
+        """Keep sending requests. Without any, the cluster would soon start the service again."""
+        is_over = threading.Event()
+
+        def renew() -> None:
+            while not is_over.wait(RENEW_S):
+                with suppress(PcsxError):  # `_delete_volume` notices a lease that has ended
+                    self._run.source.call(GetStatus())
+
+        thread = threading.Thread(target=renew, daemon=True)
+        thread.start()
+        try:
+            yield
+        finally:
+            is_over.set()
+            thread.join()
 
     def _delete_volume(self, cib: Cib) -> Cib:
         # A service that has run again has written to the volume, and the copy lacks that.
