@@ -40,6 +40,7 @@ nav:
   - Services:
       - services/recipes.md
       - services/systemd-unit.md
+      - services/data.md
       - services/containers.md
       - services/jobs.md
       - services/apache-haproxy.md

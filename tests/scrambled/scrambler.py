@@ -100,7 +100,7 @@ def _constants_of(module: str) -> dict[str, str]:
                 ):
                     if _is_sentence(value):
                         constants[name] = value.value
-                case ast.ImportFrom(source, names) if source.startswith("pcsx."):
+                case ast.ImportFrom(str(source), names) if source.startswith("pcsx."):
                     for alias in filter(lambda alias: alias.name.isupper(), names):
                         if text := _constants_of(source).get(alias.name):
                             constants[alias.asname or alias.name] = text

@@ -18,7 +18,7 @@ def cluster() -> Planning:
 
 @pytest.fixture(autouse=True)
 def _no_journals(monkeypatch) -> None:
-    monkeypatch.setattr("pcsx.shell.commands.logs._read_journal", lambda *_: None)
+    monkeypatch.setattr("pcsx.shell.commands.logs._read_journals", lambda *_: [])
 
 
 def standby_of(cluster: Planning) -> str:

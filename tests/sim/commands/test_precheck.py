@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from types import SimpleNamespace
 
 from lxml import etree
 
@@ -54,7 +55,8 @@ def test_recent_results_are_reused_only_for_many_resources(typed, monkeypatch):
 
     def record(machine, order):
         orders.append(order)
-        return check(machine, replace(order, cache=CheckCache({"key": None})))
+        cache = CheckCache({"key": SimpleNamespace(is_perishable=False)})
+        return check(machine, replace(order, cache=cache))
 
     monkeypatch.setattr(cluster, "check_starts", record)
     cluster.check_readiness()

@@ -14,6 +14,7 @@ def test_a_start_after_a_fencing_outlives_the_leader_that_ordered_it():
     leader, lost, heir = cluster.machines.values()
     assert leader.node.member.cluster_state.leading and cluster.active("db") == [lost.name]
     boot = lost.disk.hard.boot_counter
+    cluster.faults.delay_ms = (5, 5)  # so the heir hears of the commit only after the leader
     cluster.power_off(lost.id)
     cluster.until(lambda: leader.node.member.ledger.boots.is_over(lost.id, boot), 20_000, step_ms=1)
     cluster.power_off(leader.id)

@@ -30,7 +30,9 @@ def test_every_suggestion_of_force_new_warns_of_another_quorum():
 
 def test_only_one_module_spells_out_the_command():
     root = Path(pcsx.__file__).parent
-    files = {file.name for file in root.rglob("*.py") if b"--accept-loss" in file.read_bytes()}
+    # `pcsx volume promote` has an option of the same name.
+    sources = (file for file in root.rglob("*.py") if "volume" not in file.relative_to(root).parts)
+    files = {file.name for file in sources if b"--accept-loss" in file.read_bytes()}
     assert files == {"split_brain.py", "force_new.py"}  # the latter in the command's help
 
 
