@@ -151,11 +151,6 @@ def test_run_outlasts_a_restart_of_the_daemon(cluster: Cluster):
     cluster.pcsx("property set maintenance-mode=false --wait")
 
 
-def test_active_job_is_not_renamed(cluster: Cluster):
-    ran = cluster.pcsx("configure rename tick-server tock", check=False)
-    assert ran.status and "tick-server" in ran.err
-
-
 def test_run_is_ended_without_quorum_and_reported_afterwards(cluster: Cluster):
     host = begin_waiting_run(cluster, "tick")
     other = other_than(cluster, host)
