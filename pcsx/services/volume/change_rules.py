@@ -5,9 +5,10 @@ Every change is reviewed with this module, so the rules are loaded only if there
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 
 from pcsx.change.facts import PendingChange
+from pcsx.cib.document import Cib
 from pcsx.errors import Finding
 from pcsx.services.volume.service import AGENT, RECORD_PREFIX
 
@@ -35,6 +36,20 @@ def moves_data(change: PendingChange) -> bool:
     from pcsx.services.volume.review import VolumeReview
 
     return bool(VolumeReview(change).list_moved())
+
+
+def check_node_rename(cib: Cib, node: str) -> Iterator[Finding]:
+    """Refuse to rename the *node* with a volume's only current copy, which goes by its name."""
+    if not cib.tree.xpath(_TRACES):
+        return
+
+    from pcsx.services.volume.configured import find_volumes
+
+    for volume in find_volumes(cib):
+        if volume.record and {name.lower() for name in volume.record.current} == {node.lower()}:
+            text = f"{node} has the only current copy of {volume.id}, which a rename would disown"
+            hint = f"Start {node}, and wait until pcsx volume status shows two current copies."
+            yield Finding.error("volume-in-use", volume.id, text, hint=hint, force="volume-in-use")
 
 
 def _concerns_volumes(change: PendingChange) -> bool:

@@ -50,6 +50,19 @@ def test_status_and_metrics_show_the_copies(volumes, typed):
     assert f'pcsx_volume_free_bytes{{resource="shop-volume"}} {volume["free_bytes"]}' in metrics
 
 
+def test_node_with_the_only_current_copy_is_not_renamed(volumes, typed):
+    cluster = volumes.cluster
+    volumes.drbd.is_link_cut = True
+    cluster.run(6000)
+    cluster.switch_off(cluster.machines[1])
+    cluster.run(15_000)
+
+    ran = typed(cluster, 2, "cluster node rename n1 n4")
+
+    assert ran.status != 0
+    assert "n1 has the only current copy of shop-data" in ran.err
+
+
 def test_spare_is_no_standby_and_a_drill_leaves_it_out(volumes, typed):
     status = json.loads(typed(volumes.cluster, 1, "status --json").out)["data"]
     for service in status["reserve"]["services"]:

@@ -319,10 +319,14 @@ def rename_node(run: Run, words: list[str]) -> None:
     Example:
         pcsx cluster node rename n3 db3
     """
+    from pcsx.services.volume.change_rules import check_node_rename
+
     client = _client(run)
     request = NodeRename(words[0], words[1])
     if is_repeated(run, request):
         return
+
+    run.judge(check_node_rename(run.source.cib(), words[0]))
     client.call(request)
     run.mark_changed()
     run.print(f"Renamed {words[0]} to {words[1]}.")
