@@ -94,8 +94,13 @@ class Administrator:
         self.cluster.pcsx(f"node unstandby {node}")
 
     def cut_power(self, node: str) -> None:
-        self.cluster.lab[node].power_off()
-        until(lambda: self.cluster.lab[node].is_on, 120, "fencing powers it on", 0.5)
+        machine = self.cluster.lab[node]
+        machine.power_off()
+        until(lambda: self.read_record().get("node") != node, 120, "the job fails over", 0.5)
+
+        # The lab's fence device leaves a machine off.
+        machine.power_on()
+        self.cluster.start(machine)
         self.cluster.wait_online(3, 180)
 
     def cut_all_power(self, _node: str) -> None:
