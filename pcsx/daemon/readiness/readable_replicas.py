@@ -50,8 +50,10 @@ class ReadableReplicas(MemberPart):
     def _read_settings(self, _news: object, now: Now) -> list[Effect]:
         section = self._cluster_state.ledger.replica.cib.section("resources")
         path = f"clone/primitive/meta_attributes/nvpair[@name='{readers.NAME}']/../.."
+        primitives = [] if section is None else section.findall(path)
+
         self._settings = {}
-        for primitive in () if section is None else section.iterfind(path):
+        for primitive in primitives:
             if settings := readers.read_settings(primitive):
                 self._settings[primitive.get("id", "")] = settings
 

@@ -53,7 +53,7 @@ def _unmet_by_timer(timer: str, node: MachineFacts) -> Iterator[Unmet]:
 
 
 def check_plain_timer(check: StartCheck, node: MachineFacts) -> Iterator[Unmet]:
-    """Check the service of a timer that is a resource by itself, and report its failure."""
+    """Check the service of a plain `systemd:` timer resource, and report its failure."""
     standard, _, timer = check.agent
     if standard not in ("systemd", "service") or not timer.endswith(".timer"):
         return

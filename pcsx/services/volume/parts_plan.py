@@ -217,7 +217,8 @@ class VolumePlan:
 
     def _find_room(self, survey: DataSurvey, source: str) -> int:
         """Return how many more bytes of data the volume can take."""
-        for path in self._existing.moved_in if self._existing else ():
+        moved_in = self._existing.moved_in if self._existing else []
+        for path in moved_in:
             facts = survey.inspections[source]["directories"].get(path)
             if facts and not facts["sealed_for"]:  # the volume is mounted there
                 return facts["free_bytes"]

@@ -1,6 +1,6 @@
 """Compute when calendars are due, with systemd's own parser and cron's rules for daylight saving.
 
-By itself, systemd omits a run in the hour that is skipped in spring. In the hour that is repeated
+Unaided, systemd omits a run in the hour that is skipped in spring. In the hour that is repeated
 in autumn, it pauses an hourly job, and a timer that is started then runs a daily job a second time.
 """
 

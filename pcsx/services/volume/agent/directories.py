@@ -137,7 +137,8 @@ def _find_last_change(directory: str) -> int:
 def _create_for(owner: str, path: str) -> None:
     try:
         account = pwd.getpwuid(int(owner)) if owner.isdigit() else pwd.getpwnam(owner or "root")
-        uid, gid = account.pw_uid, account.pw_gid
+        uid = account.pw_uid
+        gid = account.pw_gid
     except KeyError:
         if not owner.isdigit():
             raise ActionFailed(f"the user {owner} does not exist") from None

@@ -61,5 +61,5 @@ def fence_peer(instance: VolumeInstance) -> int:
 
 
 def _go_on_alone(view: NodeView) -> VolumeRecord | None:
-    # If the peer has returned, DRBD has resumed by itself.
+    # If the peer has returned, DRBD has already resumed writes.
     return None if view.mirror.is_connected else decisions.without_peer(view)
