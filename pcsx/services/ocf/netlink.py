@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import socket
 import struct
+from typing import NamedTuple
 
 _NETLINK_ROUTE = 0
 _NLMSG_ERROR = 2
@@ -19,16 +20,36 @@ _NLMSGHDR = struct.Struct("=IHHII")
 _RTATTR = struct.Struct("=HH")
 
 
+class NetlinkMessage(NamedTuple):
+    """One request of several."""
+
+    kind: int
+    body: bytes
+    flags: int = 0
+
+    def encode(self) -> bytes:
+        size = _NLMSGHDR.size + len(self.body)
+        return _NLMSGHDR.pack(size, self.kind, _NLM_F_REQUEST | self.flags, 1, 0) + self.body
+
+
 def request(
     kind: int, body: bytes, flags: int = NLM_F_ACK, protocol: int = _NETLINK_ROUTE
 ) -> list[bytes]:
     """Send one request, and return the bodies of its replies. Raise `OSError`."""
-    header = _NLMSGHDR.pack(_NLMSGHDR.size + len(body), kind, _NLM_F_REQUEST | flags, 1, 0)
     while True:
         with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, protocol) as kernel:
-            kernel.send(header + body)
+            kernel.send(NetlinkMessage(kind, body, flags).encode())
             if (replies := _receive(kernel)) is not None:
                 return replies
+
+
+def request_batch(messages: list[NetlinkMessage], protocol: int) -> None:
+    """Send *messages* together, and raise `OSError` for the first that fails."""
+    with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, protocol) as kernel:
+        kernel.send(b"".join(message.encode() for message in messages))
+        for message in messages:
+            if message.flags & NLM_F_ACK:
+                _receive(kernel)
 
 
 def _receive(kernel: socket.socket) -> list[bytes] | None:

@@ -27,6 +27,7 @@ from .closed_connections import discard_unsent_data
 from .esp_socket import hold_socket, release_socket
 from .ipsec import KEY_BYTES, Ipsec, IpsecPolicy, SecurityAssociation
 from .key_exchange import NONCE_BYTES, KeyMemory, LinkEnds, LinkOffer, plan_keys
+from .port_filter import close_port, open_port
 
 _DIRECTORY: Final = f"{RUN_DIRECTORY}/.links"
 
@@ -77,10 +78,12 @@ def protect(link: MirrorLink) -> MirrorLinkState:
             for policy in _list_policies(ends) - ipsec.list_policies():
                 ipsec.add_policy(policy)
 
+            filter_fault = _keep_users_out(ends)
             try:
-                return _update_keys(link, ends, ipsec)
+                state = _update_keys(link, ends, ipsec)
             except OSError as error:
                 return MirrorLinkState(fault=_explain(error))
+            return state._replace(fault=state.fault or filter_fault)
     except FileExistsError:
         text = f"port {link.port} already has another IPsec policy; see: ip xfrm policy"
         raise ActionFailed(text) from None
@@ -108,6 +111,7 @@ def unprotect(name: str, *, allows_clear_text: bool = False) -> None:
     # What cannot be removed keeps dropping packets. That is no reason to fail a stop.
     with contextlib.suppress(OSError), _locked(name):
         release_socket(name)
+        open_port(name)
 
         ipsec = Ipsec(_reqid(name))
         for association in ipsec.list_associations():
@@ -123,6 +127,18 @@ def unprotect(name: str, *, allows_clear_text: bool = False) -> None:
 
     with contextlib.suppress(ActionFailed):
         publish_attribute(_attribute(name), "")
+
+
+def _keep_users_out(ends: LinkEnds) -> str:
+    """Close the port to this node's users, and return the fault if it stays open."""
+    try:
+        close_port(ends)
+    except OSError as error:
+        return (
+            f"this node's users can connect to the mirror ({error.strerror}); "
+            "use a kernel with nftables (module nf_tables)"
+        )
+    return ""
 
 
 def _explain(error: OSError) -> str:

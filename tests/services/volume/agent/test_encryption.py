@@ -52,6 +52,8 @@ def kernel(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Kernel:
     monkeypatch.setattr(encryption, "hold_socket", lambda *_: 1)
     monkeypatch.setattr(encryption, "release_socket", lambda _: None)
     monkeypatch.setattr(encryption, "discard_unsent_data", lambda _: None)
+    monkeypatch.setattr(encryption, "close_port", lambda _: None)
+    monkeypatch.setattr(encryption, "open_port", lambda _: None)
     monkeypatch.setattr(encryption, "_read_offers", lambda _: dict(offers))
 
     def become(node: str) -> Kernel:
@@ -111,6 +113,12 @@ def test_missing_cipher_is_reported_and_the_port_stays_closed(kernel: Kernel):
     kernel.add_association = failing(errno.ENOSYS)
     assert "gcm" in protect(N1).fault
     assert len(kernel.policies) == 4
+
+
+def test_port_that_stays_open_to_local_users_is_reported(kernel: Kernel, monkeypatch):
+    monkeypatch.setattr(encryption, "close_port", failing(errno.EPROTONOSUPPORT))
+    assert "nf_tables" in protect(N1).fault
+    assert len(kernel.associations) == 2
 
 
 def test_node_without_a_cluster_key_drops_its_keys(kernel: Kernel, tmp_path: Path):
