@@ -25,7 +25,15 @@ from tests.machines.volume_support import volume_cluster
 SIZE_MIB: Final = 256
 QUIET_S: Final = 10
 """The pause before a measurement, in which the checks that follow a start come to an end."""
-PARTITION: Final = "addpart /dev/ubdb 1 2048 400000 && addpart /dev/ubdb 2 524288 400000"
+PARTITION: Final = """#!/usr/bin/python3
+# Splits the empty disk in two. The machines have no program for that.
+import struct, subprocess
+
+entries = b"".join(struct.pack("<4xB3xII", 0x83, start, 400_000) for start in (2048, 524_288))
+with open("/dev/ubdb", "wb") as disk:
+    disk.write(bytes(446) + entries.ljust(64, b"\\0") + b"\\x55\\xaa")
+subprocess.run(["partx", "--update", "/dev/ubdb"], check=True)
+"""
 
 
 def measure_memory_mb(shop: Shop, runs: int) -> dict[str, float]:
@@ -77,7 +85,8 @@ def measure_pause_s(shop: Shop, victim: str) -> float:
 def measure_commits(shop: Shop, runs: int) -> dict[str, list[float]]:
     """Return the commit rates of volumes and of DRBD without pcsx, all from n1 to n2."""
     machines = shop.machines
-    machines.everywhere(PARTITION)
+    machines.put("/usr/local/bin/partition", PARTITION)
+    machines.everywhere("partition")
     machines.put("/usr/local/bin/commit-rates", COMMIT_RATES)
 
     raw = PlainDrbd(machines, 0, Backing.RAW_DISK, device="/dev/ubdb1")
