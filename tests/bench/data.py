@@ -143,6 +143,14 @@ def measure_resync_mb_s(shop: Shop) -> float:
     return rate
 
 
+def fence_with_watchdogs(shop: Shop) -> None:
+    """Replace the BMCs with the software watchdog of each machine's own kernel."""
+    shop.wait_until_mirrored()
+    devices = " ".join(f"power-{node}" for node in shop.machines.nodes)
+    shop.cluster.run(f"pcsx stonith watchdog enable --softdog && pcsx stonith delete {devices}")
+    shop.machines.everywhere("sync")
+
+
 def describe_load() -> str:
     return f"load average {os.getloadavg()[0]:.1f}"
 
@@ -172,6 +180,9 @@ def main() -> None:
         standby_pause_s = repeat(lambda: measure_pause_s(shop, shop.wait_until_mirrored()[1]))
         failover_s = repeat(lambda: measure_pause_s(shop, shop.wait_until_mirrored()[0]))
 
+        fence_with_watchdogs(shop)
+        watchdog_s = repeat(lambda: measure_pause_s(shop, shop.wait_until_mirrored()[0]))
+
     def share(name: str) -> float:
         return median(rate / raw for rate, raw in zip(commits[name], commits["raw"], strict=True))
 
@@ -183,6 +194,7 @@ def main() -> None:
         ("pause after losing the standby, s", standby_pause_s, "at most 6"),
         ("failover without data=, s", plain_failover_s, ""),
         ("  longer with data=, s", failover_s - plain_failover_s, "at most 3"),
+        ("failover with data= and watchdog fencing, s", watchdog_s, ""),
         ("resync under a writer, MB/s", resync_mb_s, "at least 10"),
         ("more memory, MB", max(memory[n] - plain_memory[n] for n in memory), "at most 15"),
         ("  and for DRBD's module, MB", module_mb, ""),
