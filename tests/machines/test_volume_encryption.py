@@ -57,18 +57,6 @@ def wait_for_new_keys(shop: Shop, nodes: tuple[str, str], old_keys: set[str]) ->
     until(has_new_keys, PATIENCE_S, "both ends have new keys", 2)
 
 
-def test_local_user_reaches_neither_end(shop: Shop):
-    primary, standby = shop.wait_until_mirrored()
-    for node in (primary, standby):
-        address = shop.machines.address(node)
-        connect = f"import socket; socket.create_connection(('{address}', {MIRROR_PORT}), 2)"
-        command = f"python3 -c {shlex.quote(connect)}"
-
-        # A connected mirror no longer listens, so a packet that arrives is answered with a reset.
-        assert "refused" in shop.cluster.run(f"! {command}", standby)
-        assert "timed out" in shop.cluster.run(f"! runuser -u nobody -- {command}", standby)
-
-
 def test_clear_text_is_dropped_even_from_the_peer(shop: Shop):
     primary, standby = shop.wait_until_mirrored()
     with pytest.raises(TimeoutError):

@@ -7,6 +7,7 @@ keys carries nothing. On the wire, all packets are UDP between that port number 
 from __future__ import annotations
 
 import contextlib
+import errno
 import fcntl
 import hashlib
 import json
@@ -30,6 +31,7 @@ from .key_exchange import NONCE_BYTES, KeyMemory, LinkEnds, LinkOffer, plan_keys
 from .port_filter import close_port, open_port
 
 _DIRECTORY: Final = f"{RUN_DIRECTORY}/.links"
+_NO_NFTABLES: Final = (errno.EOPNOTSUPP, errno.EPROTONOSUPPORT, errno.EAFNOSUPPORT)
 
 
 class MirrorLink(NamedTuple):
@@ -130,14 +132,19 @@ def unprotect(name: str, *, allows_clear_text: bool = False) -> None:
 
 
 def _keep_users_out(ends: LinkEnds) -> str:
-    """Close the port to this node's users, and return the fault if it stays open."""
+    """Close the port to this node's users, and return the fault if that fails."""
+    marker = f"{_DIRECTORY}/no-nftables"
+    if os.path.exists(marker):
+        return ""
+
     try:
         close_port(ends)
     except OSError as error:
-        return (
-            f"this node's users can connect to the mirror ({error.strerror}); "
-            "use a kernel with nftables (module nf_tables)"
-        )
+        if error.errno not in _NO_NFTABLES:
+            return f"cannot close the mirror's port to this node's users ({error.strerror})"
+
+        # The manual states this limit. Each further attempt would make the kernel run modprobe.
+        write(marker, "")
     return ""
 
 

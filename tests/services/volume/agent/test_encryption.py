@@ -116,9 +116,17 @@ def test_missing_cipher_is_reported_and_the_port_stays_closed(kernel: Kernel):
 
 
 def test_port_that_stays_open_to_local_users_is_reported(kernel: Kernel, monkeypatch):
-    monkeypatch.setattr(encryption, "close_port", failing(errno.EPROTONOSUPPORT))
-    assert "nf_tables" in protect(N1).fault
+    monkeypatch.setattr(encryption, "close_port", failing(errno.ENOMEM))
+    assert "this node's users" in protect(N1).fault
     assert len(kernel.associations) == 2
+
+
+def test_kernel_without_nftables_is_asked_only_once(kernel: Kernel, monkeypatch):
+    monkeypatch.setattr(encryption, "close_port", failing(errno.EOPNOTSUPP))
+    assert not protect(N1).fault
+
+    monkeypatch.setattr(encryption, "close_port", failing(errno.ENOMEM))
+    assert not protect(N1).fault
 
 
 def test_node_without_a_cluster_key_drops_its_keys(kernel: Kernel, tmp_path: Path):
