@@ -33,7 +33,10 @@ def install_handler(instance: VolumeInstance) -> None:
         if name.startswith(_VARIABLES) and not name.startswith("OCF_RESKEY_CRM_meta_")
     ]
     agent = os.path.join(os.path.dirname(__file__), "__main__.py")
-    words = (*variables, f"PCSX_NODE={instance.node}", sys.executable, "-I", "-S", agent, ACTION)
+
+    # Clients wait for the handler, while the fence agent and the scheduler want the processor too.
+    command = ("nice", "-n", "-10", sys.executable, "-I", "-S", agent, ACTION)
+    words = (*variables, f"PCSX_NODE={instance.node}", *command)
     script = (
         f"[ ! -e {instance.state.directory}/{PEER_IS_STALE} ] || exit {PEER_IS_OUTDATED}\n"
         f"exec /usr/bin/env {shlex.join(words)}\n"
