@@ -222,6 +222,7 @@ class Units:
     async def _start(self, bus: Bus, unit: str, definition: str) -> tuple[int, str]:
         async with self._changing(unit):
             path = await self._load_unit(bus, unit)
+            had_read_drop_in = await self._has_read_drop_in(bus, unit)
             if definition:
                 if _write_file(Path(self._drop_ins, unit), definition):
                     self._unloaded_drop_ins.add(unit)
@@ -231,7 +232,10 @@ class Units:
             if _write_file(self._drop_in(unit), _controlled_drop_in(unit)):
                 self._unloaded_drop_ins.add(unit)
             if unit in self._unloaded_drop_ins:
-                await self._reload_manager(bus)
+                # A reload would delay the failover, and a unit that the manager does not keep in
+                # memory needs none. If the drop-in has just appeared, all files were read anew.
+                if had_read_drop_in or not await self._has_read_drop_in(bus, unit):
+                    await self._reload_manager(bus)
                 self._unloaded_drop_ins.remove(unit)
 
             code, reason = await self._run_job(bus, "StartUnit", unit)
@@ -491,6 +495,11 @@ class Units:
         path = self._drop_in(unit)
         return os.path.exists(path) or os.path.exists(path.with_name(_OLD_DROP_IN))
 
+    async def _has_read_drop_in(self, bus: Bus, unit: str) -> bool:
+        """Return whether the manager applies a drop-in of ours to *unit*, in whichever version."""
+        paths = await bus.property(await self._load_unit(bus, unit), UNIT, "DropInPaths")
+        return any(os.path.basename(path) in (DROP_IN, _OLD_DROP_IN) for path in paths)
+
     async def _add_stop_ordering(self, bus: Bus, unit: str) -> None:
         """Add only the stop ordering to a unit that was found running: it may be unmanaged."""
         async with self._locks.setdefault(unit, asyncio.Lock()):
@@ -521,7 +530,8 @@ class Units:
                     return
 
             with contextlib.suppress(DbusError, Disconnected):
-                await self._reload_manager(bus)
+                if await self._has_read_drop_in(bus, unit):
+                    await self._reload_manager(bus)
                 if unit.startswith(UNIT_PREFIX):  # or systemd lists it as failed until a reboot
                     await bus.call(MANAGER_PATH, MANAGER, "ResetFailedUnit", "s", unit)
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import struct
+from pathlib import Path
 from typing import Any
 
 from pcsx.daemon.io.dbus import (
@@ -75,8 +76,12 @@ def encoded(kind: int, reply_to: int, fields: dict[int, tuple[str, str]], *body:
 class FakeManager:
     """Units and their states; *calls* has what was asked for, in order."""
 
-    def __init__(self, units: dict[str, str]) -> None:
+    def __init__(self, units: dict[str, str], directory: Path = Path("/nonexistent")) -> None:
         self.units = units
+        self._directory = directory
+        self.unreferenced: set[str] = set()
+        """The units that are read anew for each request, unless they are active."""
+        self._drop_ins: dict[str, list[str]] = {}
         self.calls: list[tuple[str, ...]] = []
         self.fails: set[str] = set()
         self.hangs: set[str] = set()
@@ -136,6 +141,9 @@ class FakeManager:
         }
         self._tell(encoded(SIGNAL, 0, fields, *body))
 
+    def _read_drop_ins(self, unit: str) -> None:
+        self._drop_ins[unit] = [str(path) for path in self._directory.glob(f"{unit}.d/*")]
+
     def _tell(self, data: bytes) -> None:
         for writer in self._writers:
             writer.write(data)
@@ -155,11 +163,14 @@ class FakeManager:
             return
         match member:
             case "LoadUnit":
+                if body[0] in self.unreferenced and self.units[body[0]] == "inactive":
+                    self._read_drop_ins(body[0])
                 reply("o", self.path(body[0]))
             case "Get":
                 unit = next((u for u in self.units if self.path(u) == path), None)
                 value = {
                     "LoadState": self.loads.get(unit or "", "loaded" if unit else "not-found"),
+                    "DropInPaths": self._drop_ins.get(unit or "", []),
                     "KillMode": "control-group",
                     "SubState": "start",
                     "Unit": (unit or "").replace(".timer", ".service"),
@@ -167,7 +178,7 @@ class FakeManager:
                     "ExecMainStatus": 3 if unit in self.fails else 0,
                     "Result": "exit-code" if unit in self.fails else "success",
                 }[body[1]]
-                reply("v", ("i" if isinstance(value, int) else "s", value))
+                reply("v", ({int: "i", str: "s", list: "as"}[type(value)], value))
             case "StartUnit" | "StopUnit" | "ReloadUnit":
                 unit = body[0]
                 if member == "StartUnit" and unit in self.loads:
@@ -197,7 +208,11 @@ class FakeManager:
                 self._tell(removed)
             case "GetUnitProcesses":
                 reply("a(sus)", self.processes.get(body[0], []))
-            case "Ping" | "Reload":
+            case "Reload":
+                for unit in self.units:
+                    self._read_drop_ins(unit)
+                reply()
+            case "Ping":
                 reply()
             case _:
                 name = {4: ("s", "org.freedesktop.DBus.Error.UnknownMethod")}

@@ -23,7 +23,8 @@ class Rig:
     """`Units` beside a manager with units that are asked for by short calls."""
 
     def __init__(self, path: Path, owner: asyncio.TaskGroup, **units: str) -> None:
-        self.manager = FakeManager({f"{name}.service": state for name, state in units.items()})
+        states = {f"{name}.service": state for name, state in units.items()}
+        self.manager = FakeManager(states, path / "system")
         self.exits: asyncio.Queue[Exit] = asyncio.Queue()
         self.news: asyncio.Queue[UnitChanged] = asyncio.Queue()
         self.children: list[Invocation] = []
@@ -123,6 +124,29 @@ def test_restart_after_a_crash_needs_no_reload(tmp_path: Path):
         assert rig.manager.calls.count(("Reload",)) == 1
 
     with_rig(tmp_path, body, web="inactive")
+
+
+def test_unit_that_systemd_reads_on_demand_needs_no_reload(tmp_path: Path):
+    async def body(rig: Rig) -> None:
+        rig.manager.unreferenced.add("web.service")
+        assert [(await rig.do("web", task)).code for task in ("start", "stop")] == [0, 0]
+        await until(lambda: not rig.drop_in.exists())
+
+        assert (await rig.do("web", "start")).code == 0
+        assert ("Reload",) not in rig.manager.calls
+
+    with_rig(tmp_path, body, web="inactive")
+
+
+def test_changed_drop_in_is_reloaded(tmp_path: Path):
+    async def body(rig: Rig) -> None:
+        await rig.do("web", "monitor")
+        await until(lambda: ("Reload",) in rig.manager.calls)
+
+        await rig.do("web", "start")
+        assert [call[0] for call in rig.manager.calls] == ["Reload", "Reload", "StartUnit"]
+
+    with_rig(tmp_path, body, web="active")
 
 
 def test_application_in_a_container_is_not_started_by_the_hosts_systemd():
