@@ -1,4 +1,4 @@
-"""What `data=` costs: `python -m tests.bench.data [RUNS]`. Needs root and User-mode Linux.
+"""What `data=` costs: `python -m tests.bench.data`. Needs root and User-mode Linux.
 
 Three machines with their own kernel run a SQLite program, first without `data=` and then with it.
 Their disks flush to the host's disk. They have one processor each, and no AES instructions.
@@ -6,13 +6,12 @@ Their disks flush to the host's disk. They have one processor each, and no AES i
 
 from __future__ import annotations
 
+import argparse
 import os
-import sys
 import time
-from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from statistics import median
-from typing import Final
+from typing import Final, NamedTuple
 
 from tabulate import tabulate
 
@@ -23,6 +22,8 @@ from tests.machines.scenario import PATIENCE_S
 from tests.machines.volume_support import volume_cluster
 
 SIZE_MIB: Final = 256
+PRIMARY: Final = 0
+STANDBY: Final = 1
 QUIET_S: Final = 10
 """The pause before a measurement, in which the checks that follow a start come to an end."""
 PARTITION: Final = """#!/usr/bin/python3
@@ -34,6 +35,12 @@ with open("/dev/ubdb", "wb") as disk:
     disk.write(bytes(446) + entries.ljust(64, b"\\0") + b"\\x55\\xaa")
 subprocess.run(["partx", "--update", "/dev/ubdb"], check=True)
 """
+
+
+class Row(NamedTuple):
+    title: str
+    median: float
+    goal: str = ""
 
 
 def measure_memory_mb(shop: Shop, runs: int) -> dict[str, float]:
@@ -155,50 +162,81 @@ def describe_load() -> str:
     return f"load average {os.getloadavg()[0]:.1f}"
 
 
-def main() -> None:
-    runs = int(sys.argv[1]) if len(sys.argv) > 1 else 3
-
-    def repeat(measure: Callable[[], float]) -> float:
-        return median(measure() for _ in range(runs))
-
-    with volume_cluster("bench-data", profile="standard", has_write_cache=False) as cluster:
-        shop = Shop(cluster)
-        shop.create("data=none")
-        plain_failover_s = repeat(lambda: measure_pause_s(shop, cluster.place("shop-server")))
-
-        cluster.run(f"pcsx resource move shop n1 --wait={PATIENCE_S}; pcsx resource clear shop")
-        module_mb = measure_module_mb(shop, runs)
-        plain_memory = measure_memory_mb(shop, runs)
-
-        shop.create(f"data={DIRECTORY} size={SIZE_MIB}M source=n1 --update")
-        shop.wait_until_mirrored()
-        memory = measure_memory_mb(shop, runs)
-        print(f"memory in MB: {plain_memory} without data=, {memory} with it", flush=True)
-
-        commits = measure_commits(shop, runs)
-        resync_mb_s = repeat(lambda: measure_resync_mb_s(shop))
-        standby_pause_s = repeat(lambda: measure_pause_s(shop, shop.wait_until_mirrored()[1]))
-        failover_s = repeat(lambda: measure_pause_s(shop, shop.wait_until_mirrored()[0]))
-
-        fence_with_watchdogs(shop)
-        watchdog_s = repeat(lambda: measure_pause_s(shop, shop.wait_until_mirrored()[0]))
+def measure_speed(shop: Shop, runs: int) -> list[Row]:
+    commits = measure_commits(shop, runs)
+    resync_mb_s = median(measure_resync_mb_s(shop) for _ in range(runs))
 
     def share(name: str) -> float:
         return median(rate / raw for rate, raw in zip(commits[name], commits["raw"], strict=True))
 
-    rows = [
-        ("commits per second, DRBD by hand on raw disks", median(commits["raw"]), ""),
-        ("  share of that, DRBD by hand on a loop device", share("loop"), ""),
-        ("  share of that, volume in a file", share("file"), "at least 0.8"),
-        ("  share of that, volume with device=", share("device"), "at least 0.8"),
-        ("pause after losing the standby, s", standby_pause_s, "at most 6"),
-        ("failover without data=, s", plain_failover_s, ""),
-        ("  longer with data=, s", failover_s - plain_failover_s, "at most 3"),
-        ("failover with data= and watchdog fencing, s", watchdog_s, ""),
-        ("resync under a writer, MB/s", resync_mb_s, "at least 10"),
-        ("more memory, MB", max(memory[n] - plain_memory[n] for n in memory), "at most 15"),
-        ("  and for DRBD's module, MB", module_mb, ""),
+    return [
+        Row("commits per second, DRBD by hand on raw disks", median(commits["raw"])),
+        Row("  share of that, DRBD by hand on a loop device", share("loop")),
+        Row("  share of that, volume in a file", share("file"), "at least 0.8"),
+        Row("  share of that, volume with device=", share("device"), "at least 0.8"),
+        Row("resync under a writer, MB/s", resync_mb_s, "at least 10"),
     ]
+
+
+def measure_downtime(shop: Shop, runs: int, plain_failover_s: float) -> list[Row]:
+    def lose(copy: int) -> float:
+        return median(measure_pause_s(shop, shop.wait_until_mirrored()[copy]) for _ in range(runs))
+
+    standby_pause_s = lose(STANDBY)
+    failover_s = lose(PRIMARY)
+
+    fence_with_watchdogs(shop)
+    watchdog_s = lose(PRIMARY)
+
+    return [
+        Row("pause after losing the standby, s", standby_pause_s, "at most 6"),
+        Row("failover without data=, s", plain_failover_s),
+        Row("  longer with data=, s", failover_s - plain_failover_s, "at most 3"),
+        Row("failover with data= and watchdog fencing, s", watchdog_s),
+    ]
+
+
+def add_volume(shop: Shop) -> None:
+    shop.create(f"data={DIRECTORY} size={SIZE_MIB}M source=n1 --update")
+    shop.wait_until_mirrored()
+
+
+def add_volume_and_measure_memory(shop: Shop, runs: int) -> list[Row]:
+    module_mb = measure_module_mb(shop, runs)
+    before = measure_memory_mb(shop, runs)
+
+    add_volume(shop)
+    after = measure_memory_mb(shop, runs)
+
+    return [
+        Row("more memory, MB", max(after[node] - before[node] for node in after), "at most 15"),
+        Row("  and for DRBD's module, MB", module_mb),
+    ]
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(prog="python -m tests.bench.data", description=__doc__)
+    parser.add_argument("runs", type=int, nargs="?", default=3)
+    parser.add_argument("--only-downtime", action="store_true")
+    options = parser.parse_args()
+    runs = options.runs
+
+    with volume_cluster("bench-data", profile="standard", has_write_cache=False) as cluster:
+        shop = Shop(cluster)
+        shop.create("data=none")
+        plain_failover_s = median(
+            measure_pause_s(shop, cluster.place("shop-server")) for _ in range(runs)
+        )
+        cluster.run(f"pcsx resource move shop n1 --wait={PATIENCE_S}; pcsx resource clear shop")
+
+        rows: list[Row] = []
+        if options.only_downtime:
+            add_volume(shop)
+        else:
+            rows += add_volume_and_measure_memory(shop, runs)
+            rows += measure_speed(shop, runs)
+        rows += measure_downtime(shop, runs, plain_failover_s)
+
     print(tabulate(rows, ("", "median", "goal"), floatfmt=".2f"))
 
 
