@@ -80,7 +80,10 @@ def describe_secondary(view: NodeView, faults: list[str], *, has_split_brain: bo
 
 def _describe_unusable(obstacle: PromotionObstacle, view: NodeView) -> AgentHealth:
     text = explain_obstacle(obstacle, view)
-    if any(report.is_current for report in view.reports.values()) or decisions.is_current(view):
+    has_source = any(report.is_current for report in view.reports.values())
+    if has_source and view.mirror.disk is DiskState.INCONSISTENT:
+        return warning("standby, waiting for its copy to be synchronized")
+    if has_source or decisions.is_current(view):
         return warning(text)
 
     if not view.holds_copy or view.mirror.disk in (DiskState.INCONSISTENT, DiskState.MISSING):

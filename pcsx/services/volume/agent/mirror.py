@@ -233,8 +233,10 @@ class Mirror:
         self._administer("resume-io")
 
     def grow(self) -> None:
-        """Use all space that both disks have. Nothing was written there, so it needs no resync."""
-        run("drbdsetup", "resize", self.device(), "--assume-clean")
+        """Use all space that both disks have."""
+        # Nothing was written there, so it needs no resync. Without a peer, DRBD refuses the option.
+        options = ["--assume-clean"] if self.observe().is_connected else []
+        run("drbdsetup", "resize", self.device(), *options)
 
         # This notes where the metadata is, so that it is found if a device grows while detached.
         run("drbdsetup", "check-resize", self.device(), accepted=range(256))

@@ -64,10 +64,14 @@ def _promote_mirror(instance: VolumeInstance, view: NodeView) -> None:
     if record is None:
         raise ActionFailed("this node's copy is stale")
 
-    # DRBD asks the fence-peer handler, which now has nothing left to do.
+    _promote_only_copy(instance, is_forced=decisions.needs_force(record, view.mirror))
+
+
+def _promote_only_copy(instance: VolumeInstance, *, is_forced: bool) -> None:
+    # DRBD asks the fence-peer handler, which has nothing left to do.
     instance.state.set(PEER_IS_STALE)
     try:
-        instance.mirror.promote(is_forced=decisions.needs_force(record, view.mirror))
+        instance.mirror.promote(is_forced=is_forced)
     finally:
         instance.state.set(PEER_IS_STALE, "")
 
@@ -81,7 +85,7 @@ def _create(instance: VolumeInstance) -> None:
     token = create_token()
     instance.create_copy(token, 0, keeps_old=False)
     instance.bring_up()
-    instance.mirror.promote(is_forced=True)
+    _promote_only_copy(instance, is_forced=True)
     mounts.create_file_system(instance.device, instance.backing.file_system_id)
 
     record = decisions.created(instance.node, token)

@@ -70,3 +70,13 @@ def test_a_resource_that_the_agent_has_not_created_is_neither_seen_nor_stopped(
     resource.take_down()
 
     assert not resource.observe().exists
+
+
+@pytest.mark.parametrize(("minor", "options"), [(0, ["--assume-clean"]), (102, [])])
+def test_a_resync_of_new_space_is_skipped_only_with_a_peer(monkeypatch, minor, options):
+    commands = []
+    monkeypatch.setattr(mirror, "run", lambda *words, **_: commands.append(words))
+    monkeypatch.setattr(mirror.Mirror, "observe", lambda _: state_of(minor))
+
+    mirror.Mirror("shop").grow()
+    assert [*commands[0][3:]] == options
