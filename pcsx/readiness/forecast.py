@@ -46,6 +46,7 @@ from pcsx.readiness.model import (
     TakeoverGroup,
 )
 from pcsx.readiness.parts import Part, is_healthy, is_stuck, list_parts, planned_node, should_run
+from pcsx.readiness.reader_fallback import attributes_after_loss
 from pcsx.services.catalog import VOLUME_AGENTS
 from pcsx.text.listing import listed
 from pcsx.values import parse_score, score_of
@@ -446,13 +447,15 @@ def inject_node_loss(cib: Cib, work: WorkingSet, node: Node, *, is_fenced: bool)
         for other in work.nodes
         if other.online and other is not node and not _is_active(work, id, other.name)
     )
+    attributes = (*scores, *attributes_after_loss(work, node))
+
     # Use standby, because its connection resource would bring it online again.
     if node.is_pcmk_remote:
-        events = InjectedEvents(attributes=(*scores, f"standby=on@{node.name}"))
+        events = InjectedEvents(attributes=(*attributes, f"standby=on@{node.name}"))
     elif is_fenced:
-        events = InjectedEvents(nodes_down=(node.name,), attributes=scores)
+        events = InjectedEvents(nodes_down=(node.name,), attributes=attributes)
     else:
-        events = InjectedEvents(nodes_failed=(node.name,), attributes=scores)
+        events = InjectedEvents(nodes_failed=(node.name,), attributes=attributes)
     return inject_events(cib, events, work.wall, start_is_fatal=True).cib
 
 

@@ -25,6 +25,7 @@ from pcsx.pe.simulation.whatif import inject_events, with_removal
 from pcsx.pe.transition import MOVES, GraphAction
 from pcsx.readiness.connectivity import with_connectivity
 from pcsx.readiness.known_faults import without_outdated_faults
+from pcsx.readiness.reader_fallback import attributes_after_promotions
 
 _TRANSITIONS_MAX: Final = 40
 _STATE_CHANGES: Final = ("start", "stop", "promote", "demote", "migrate_to", "clear_failcount")
@@ -135,6 +136,10 @@ class Rehearsal:
                 self._cib, transition, wall=self._wall, failures=failures, aborts=False
             ).cib
             self._cib = with_connectivity(self._cib, self.work, changes)
+
+            promotions = sorted(place for task, place in actions if task == "promote")
+            attributes = tuple(attributes_after_promotions(self.work, promotions))
+            self.inject(InjectedEvents(attributes=attributes))
 
             self._actions |= actions
             previous = actions

@@ -59,3 +59,18 @@ def verdict(base: Cib, operation: PlannedOperation, starts=(), unusable=()) -> l
 def standby(base: Cib, *names: str, **faults) -> list[str]:
     new = nodes.set_on_all(base, list(names), {"standby": "on"})
     return verdict(base, PlannedOperation(new), **faults)
+
+
+def database_with_reader_on_primary() -> Cib:
+    """Return a cluster whose primary is on n1, and whose replicas are not readable."""
+    meta = (
+        '<meta_attributes id="r"><nvpair id="rn" name="pcsx-reads" value="db"/></meta_attributes>'
+    )
+    definitions = DATABASE.replace(primitive("db"), primitive("db", meta)) + primitive("reader")
+    rule = (
+        '<rsc_location id="l" rsc="reader"><rule id="lr" score="-INFINITY">'
+        '<expression id="le" attribute="pcsx-reads-db" operation="not_defined"/>'
+        "</rule></rsc_location>"
+    )
+    attributes = ("master-db=10@n1", "master-db=5@n2", "pcsx-reads-db=primary@n1")
+    return cluster(definitions, rule, attributes=attributes)

@@ -20,6 +20,7 @@ from tests.change.impact.planner_support import (
     WALL,
     after,
     cluster,
+    database_with_reader_on_primary,
     edited,
     primitive,
     standby,
@@ -63,6 +64,10 @@ def test_standby_on_which_the_service_is_useless_refuses():
     assert standby(cluster(), "n1", unusable=unusable) == [
         "refused: web would stop, because no carrier"
     ]
+
+
+def test_reader_address_follows_a_switchover_without_readable_replicas():
+    assert standby(database_with_reader_on_primary(), "n1") == []
 
 
 @pytest.mark.parametrize("score", ["-INFINITY", "5"])
