@@ -140,7 +140,8 @@ def address(node: MachineFacts, ip: str, nic: str = "") -> Iterator[Unmet]:
     if nic and nic not in links:
         yield from interface(node, ip, nic)
     elif not nic and not subnet_addresses:
-        yield Unmet(f"no interface is in the same subnet as {ip}")
+        choices = "specify nic=, or on rented machines via="
+        yield Unmet(f"no interface is in the same subnet as {ip} ({choices})")
     elif subnet_addresses == [virtual_ip] and not nic:
         yield Unmet(f"{ip} is the node's own address; the service needs an unused address")
 

@@ -293,9 +293,12 @@ def _belongs_on_loopback(ip: str, stored: Values, nodes: Sequence[MachineFacts])
     """Return whether a routed address has no better interface. *stored* are its parameters."""
     if stored.get("ip") == ip:  # a change would restart it
         return stored.get("nic") == LOOPBACK
-    with suppress(PcsxError):  # the survey reports a node that does not respond
-        return not is_in_a_subnet(ip, nodes)
-    return False
+
+    for node in nodes:
+        with suppress(PcsxError):  # the survey reports a node that does not respond
+            if is_in_a_subnet(ip, [node]):
+                return False
+    return True
 
 
 class OptionalAddress(VirtualAddress):

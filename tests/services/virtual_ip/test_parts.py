@@ -6,7 +6,8 @@ import re
 
 import pytest
 
-from pcsx.errors import Refused
+from pcsx.errors import Failed, Refused
+from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.services.recipes.catalog import RECIPES
 from pcsx.services.recipes.survey import NodeSurvey
 from pcsx.services.recipes.template import FEATURE_LEVEL
@@ -159,3 +160,14 @@ def test_update_keeps_an_administrators_resources_with_similar_names(shell: Shel
     shell.must(f"{APP} --update")
     assert shell.path.read_bytes() == before
     assert "another resource has it" in shell(f"{APP} via=/bin/m --update").err
+
+
+def test_routed_address_goes_on_loopback_while_a_node_is_offline():
+    def ask(_question, _about):
+        raise Failed("b is not online")
+
+    recipe = RECIPES["web"]
+    given = {"id": "x", "ip": "203.0.113.9", "via": "/bin/move"}
+    values = recipe.with_defaults(given) | {FEATURE_LEVEL: "7"}
+    nodes = [machine("a", {}), MachineFacts("b", ask)]
+    assert recipe.addresses[0].gather(values, None, nodes)[0]["nic of x-ip"] == "lo"
