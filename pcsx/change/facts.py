@@ -33,6 +33,8 @@ class Precheck(NamedTuple):
     """The missing checks, and the findings that might be wrong."""
     unchecked: frozenset[tuple[str, str]] = frozenset()
     """The starts about which nothing is known, by primitive and node."""
+    late: frozenset[tuple[str, str]] = frozenset()
+    """Those of them whose check has timed out, or has found its API down."""
 
 
 class AgentCatalog(Protocol):

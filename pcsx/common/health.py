@@ -44,10 +44,12 @@ class Condition(StrEnum):
     SUSPENDED = "suspended"
     """The storage holds back all writes for now, so whatever uses it is waiting, not failing.
 
-    No released node acts on this condition or the next, so they have no phrase.
+    No released node acts on this condition or the following, so they have no phrase.
     """
     NEEDS_REMOUNT = "needs-remount"
     """The file system has shut down or become read-only."""
+    MOVING_ADDRESS = "moving-address"
+    """The resource has started, but its first attempt to move the address has not ended yet."""
 
     @property
     def phrase(self) -> str:

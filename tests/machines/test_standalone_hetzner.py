@@ -57,7 +57,9 @@ def test_client_gets_the_service_back_from_a_node_that_is_cut_off(binary: Path):
         until(lambda: all(map(is_served, ADDRESSES)), 180, "the addresses have moved", 0.2)
         assert not victim.is_on
 
-        # A move goes on without the lock, so only this shows that the agent can get it.
+        # A move goes on without the lock, but reports that.
+        assert "without the cluster's lock" not in survivor.run(f"{PCSX} status", check=False).out
+
         python = "$(find /usr/local/lib/pcsx -path '*/bin/python3' | head -1)"
         locks = survivor.run(f'{python} -I -c "{LIST_LOCKS}"').out
         assert f"pcsx-hetzner-aliases: {survivor.name}:" in locks

@@ -54,7 +54,7 @@ def check_operation(
         impact = planner.plan(faults)
         if impact.depends_on_nodes:
             faults, findings, unknown = _ask_for_faults(change, operation, impact.starts)
-        if faults.starts or faults.unusable:
+        if faults.starts or faults.unusable or faults.late:
             impact = planner.plan(faults)
     except Exception as error:  # this change may repair a CIB that the scheduler cannot process
         text = f"the effect on the services is unknown ({type(error).__name__}: {error})"
@@ -93,7 +93,11 @@ def _ask_for_faults(
     change: PendingChange, operation: PlannedOperation, starts: Collection[Place]
 ) -> tuple[NodeFaults, list[Finding], Collection[Place]]:
     """Have the nodes check *starts*; return their faults, warnings, and what stays unknown."""
-    from pcsx.change.impact.present_faults import reported_faults, unusable_standbys
+    from pcsx.change.impact.present_faults import (
+        reported_faults,
+        reported_late_checks,
+        unusable_standbys,
+    )
     from pcsx.readiness.decoding import decode_facts
 
     # A node that is to be fenced may be unable to answer, and the fencing must not wait for it.
@@ -117,5 +121,11 @@ def _ask_for_faults(
     }
     for place, why in precheck.faults.items():
         failing[place] = StartFault(why, is_fatal=place in precheck.fatal)
-    faults = NodeFaults(failing, unusable_standbys(facts) if is_same else {})
+
+    # An API that hangs keeps the node from answering in time, so its last report counts then.
+    late = precheck.late | {
+        (id, node) for id, node in reported_late_checks(facts) if node in precheck.unanswered
+    }
+
+    faults = NodeFaults(failing, unusable_standbys(facts) if is_same else {}, late)
     return faults, warnings, precheck.unchecked

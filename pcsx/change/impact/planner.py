@@ -15,7 +15,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import field
+from dataclasses import field, replace
 from datetime import datetime
 from itertools import chain
 from typing import Final, NamedTuple
@@ -46,7 +46,7 @@ from pcsx.pe.simulation.injections import InjectedEvents
 from pcsx.readiness.causes import find_cause
 from pcsx.readiness.parts import requires_failover
 from pcsx.readiness.replicas import can_take_over, count_needed, find_uncounted
-from pcsx.services.catalog import FOUNDER_PARAMETERS
+from pcsx.services.catalog import ADDRESS_MOVERS, FOUNDER_PARAMETERS
 from pcsx.text.listing import listed
 from pcsx.values import parse_score
 
@@ -75,6 +75,8 @@ class NodeFaults:
     """By primitive and node."""
     unusable: Mapping[Place, str] = field(default_factory=dict)
     """Why a service would be of no use on a node although it starts there, by service and node."""
+    late: Collection[Place] = ()
+    """The primitives whose check has got no answer, each with the node."""
 
 
 class Outage(NamedTuple):
@@ -141,6 +143,7 @@ class ImpactPlanner:
 
     def plan(self, faults: NodeFaults) -> Impact:
         """Return the impact of the operation if the nodes have these *faults*."""
+        faults = replace(faults, unusable={**faults.unusable, **self._find_stuck_addresses(faults)})
         after = self._rehearse(faults.starts)
         serving = self._usable_nodes(after, faults)
         stops = after.places("stop") - after.places("migrate_to")
@@ -196,6 +199,18 @@ class ImpactPlanner:
             broken_orders=broken,
             slot_losses=losses,
         )
+
+    def _find_stuck_addresses(self, faults: NodeFaults) -> dict[Place, str]:
+        """Return why an address could not follow its service to a node, by service and node.
+
+        A mover starts even while its API is down, and the clients would stay on the old node.
+        """
+        return {
+            (instance.topmost.id, node): f"the API that moves {id} does not answer {node}"
+            for id, node in faults.late
+            if (instance := self._instances.get(ServicePart(id)))
+            and instance.agent in ADDRESS_MOVERS
+        }
 
     def _affected_parts(
         self, after: Rehearsal, otherwise: Mapping[ServicePart, set[str]]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pcsx.change.impact.rehearsal import Place, StartFault
 from pcsx.readiness.assessment import Grade
 from pcsx.readiness.model import ReadinessFacts
-from pcsx.readiness.reports import FAULTS, is_fatal_start, reasons_by_place
+from pcsx.readiness.reports import FAULTS, LATE, is_fatal_start, reasons_by_place
 from pcsx.readiness.takeovers import TakeoverTable
 
 
@@ -19,6 +19,11 @@ def reported_faults(facts: ReadinessFacts | None) -> dict[Place, StartFault]:
         (id, node): StartFault(why, is_fatal_start(reports, id, node), is_certain=node in checked)
         for (id, node), why in reasons_by_place(reports, [FAULTS]).items()
     }
+
+
+def reported_late_checks(facts: ReadinessFacts | None) -> set[Place]:
+    """Return the starts whose check has timed out, or has found its API down."""
+    return set() if facts is None else set(reasons_by_place(facts["readiness"], [LATE]))
 
 
 def unusable_standbys(facts: ReadinessFacts | None) -> dict[Place, str]:

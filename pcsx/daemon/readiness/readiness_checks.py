@@ -191,7 +191,8 @@ class ReadinessChecks(MemberPart):
         present = self.runs.activity()
         # A precheck reads from the runs which address each virtual IP holds.
         activity = Activity(present.active, runs=present.runs if resources else {})
-        cache = self._check_cache
+        # An API may have gone down since the last round, and an address would then not move.
+        cache = _without_perishable(self._check_cache)
         if len(resources) <= FRESH_MAX:
             cache = replace(cache, recent_results={})
         committed = self._read_cib if resources else None
@@ -250,9 +251,7 @@ class ReadinessChecks(MemberPart):
         # Only at this interval, because frequent rounds would use up an API's rate limit.
         if now.ms >= self._perished_ms:
             self._perished_ms = now.ms + QUICK_CHECK_INTERVAL_MS
-            results = self._check_cache.recent_results.items()
-            lasting = {key: result for key, result in results if not result.is_perishable}
-            self._check_cache = replace(self._check_cache, recent_results=lasting)
+            self._check_cache = _without_perishable(self._check_cache)
 
         # Results from below feature level 7 have unkeyed checksums, and no list of sources.
         config_key = self._config_key()
@@ -336,3 +335,9 @@ class ReadinessChecks(MemberPart):
         self._running_checksum = None
         reply = result if isinstance(result, PcsxError) else report
         return effects + [effect for answer in clients for effect in answer(reply, True)]
+
+
+def _without_perishable(cache: CheckCache) -> CheckCache:
+    results = cache.recent_results.items()
+    lasting = {key: result for key, result in results if not result.is_perishable}
+    return replace(cache, recent_results=lasting)

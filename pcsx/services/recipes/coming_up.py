@@ -22,7 +22,7 @@ from pcsx.shell.context import WAIT_S
 from pcsx.shell.core.run import Run
 from pcsx.shell.nodes.checks import try_checks
 from pcsx.shell.output.running import read_now
-from pcsx.shell.procedures.clients import find_unreached
+from pcsx.shell.procedures.clients import find_moving_address, find_unreached
 from pcsx.shell.sources.live import LiveSource, fail_counts
 from pcsx.status.agent_health import agent_health_of
 from pcsx.status.model import DaemonNode
@@ -84,6 +84,7 @@ class ComingUp:
         while True:
             pending = self._unpromoted() or list(self._failing_checks())
             pending += self._find_awaited(self._replicas)
+            pending += self._list_moving_addresses()
             self._poll()
             if self._fail_count > earlier_fail_count:
                 raise Failed("\n".join(["the service has failed", *pending]), "pcsx status")
@@ -101,6 +102,11 @@ class ComingUp:
         ):
             self._require_stable()
         self._warn_if_unreached()
+
+    def _list_moving_addresses(self) -> list[str]:
+        movers = {rsc.base_id for rsc in self._instances if rsc.agent in ADDRESS_MOVERS}
+        moving = find_moving_address(self._run, movers) if movers else None
+        return [moving.why] if moving else []
 
     def _warn_if_unreached(self) -> None:
         """Report a virtual IP that only its own node can reach, as on most rented machines."""

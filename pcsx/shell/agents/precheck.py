@@ -22,6 +22,7 @@ from pcsx.readiness.reports import (
     absent_files,
     collect_remarks,
     is_fatal_start,
+    reasons_by_place,
 )
 from pcsx.text.listing import listed
 
@@ -59,7 +60,9 @@ def check_starts(new: Cib, resources: Collection[str]) -> Precheck:
         nodes = sorted({node for _, node in places})
         text = f"{listed(names)} could not be checked on {listed(nodes)} beforehand ({why})"
         warnings.append(Finding.warning("not-checked", nodes[0], text))
-    return Precheck(faults, frozenset(fatal), unanswered, warnings, frozenset(unchecked))
+
+    late = frozenset(reasons_by_place(reports, {LATE}))
+    return Precheck(faults, frozenset(fatal), unanswered, warnings, frozenset(unchecked), late)
 
 
 def _inconclusive_checks(reports: Mapping[str, StartReport], id: str) -> dict[str, str]:

@@ -6,6 +6,7 @@ import time
 from collections.abc import Collection
 from typing import Final
 
+from pcsx.common.health import Condition
 from pcsx.errors import Finding
 from pcsx.protocol import GetStatus
 from pcsx.readiness.decoding import decode_facts
@@ -16,6 +17,7 @@ from pcsx.shell.change.temporary import POLL_INTERVAL_S, retry
 from pcsx.shell.core.run import Run
 from pcsx.shell.procedures.blockers import Blocker
 from pcsx.shell.procedures.session import ProcedureSession
+from pcsx.status.agent_health import agent_health_of
 from pcsx.text.listing import listed
 
 VERDICT_S: Final = BRIEF_S + 2 * RETRY_S
@@ -67,6 +69,16 @@ def find_unreached(run: Run, ids: Collection[str], limit_s: float) -> list[Findi
             hint = problem["next"]
         findings.append(Finding.warning("reserve", id, text, hint=hint))
     return findings
+
+
+def find_moving_address(run: Run, ids: Collection[str]) -> Blocker | None:
+    """Return a mover among *ids* that has started, but whose address has not arrived yet."""
+    for node in retry(lambda: run.source.call(GetStatus()))["nodes"]:
+        for id, health in agent_health_of(node).items():
+            if id in ids and node["online"] and Condition.MOVING_ADDRESS in health.conditions:
+                text = f"{id} is still moving the address to {node['name']}"
+                return Blocker(text, f"pcsx why {id}")
+    return None
 
 
 def describe_silence(reach: AddressReach) -> Blocker:

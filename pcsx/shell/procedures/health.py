@@ -26,7 +26,7 @@ from pcsx.shell.change.temporary import POLL_INTERVAL_S, RETRY_TIMEOUT_S, retry
 from pcsx.shell.nodes.checks import try_on_node
 from pcsx.shell.output.running import active_nodes, read_now
 from pcsx.shell.procedures.blockers import Blocker, describe_failure
-from pcsx.shell.procedures.clients import ClientAccess
+from pcsx.shell.procedures.clients import ClientAccess, find_moving_address
 from pcsx.shell.procedures.session import SHORT_WAIT_S, ProcedureSession, require
 from pcsx.shell.sources.live import limit_waits
 from pcsx.status.agent_health import health_problems
@@ -91,6 +91,8 @@ class ServiceWatch:
         grace_ms = max((c.start_ms + c.interval_ms + c.timeout_ms for c in checks), default=0)
         for find, patience_s in (
             (partial(self._find_failing_check, ids), SHORT_WAIT_S + grace_ms / 1000),
+            # Before the critical reports, because a move that fails ends in one.
+            (partial(find_moving_address, self.session.run, ids), limit_s),
             (lambda: self.find_missing() or self._find_critical(), RETRY_TIMEOUT_S),
             (partial(self._access.find_blocked, ids), self._access.patience_s(reach_s)),
         ):
@@ -152,7 +154,11 @@ class ServiceWatch:
 
     def is_serving(self, ids: Collection[str]) -> bool:
         """Return whether the resources *ids* pass their checks and are reachable right now."""
-        return not (self._find_failing_check(ids) or self._access.find_blocked(ids))
+        return not (
+            self._find_failing_check(ids)
+            or find_moving_address(self.session.run, ids)
+            or self._access.find_blocked(ids)
+        )
 
     def _find_failing_check(self, ids: Collection[str]) -> Blocker | None:
         return find_failing_check(self.session, ids, excused=self._excused)

@@ -24,7 +24,7 @@ def test_round_yields_to_a_switchover_for_a_limited_time_unless_a_client_waits()
     assert checks.deadline_ms == 3100
 
 
-def test_proof_of_a_token_is_repeated_at_the_quick_interval_only(monkeypatch):
+def test_proof_of_a_token_is_repeated_only_for_a_change_and_at_the_quick_interval(monkeypatch):
     monkeypatch.setattr(f"{ReadinessChecks.__module__}.readiness_basis", MagicMock())
     monkeypatch.setattr(ReadinessChecks, "_config_key", lambda _: b"")
     checks = ReadinessChecks(*(MagicMock() for _ in range(5)))
@@ -35,6 +35,9 @@ def test_proof_of_a_token_is_repeated_at_the_quick_interval_only(monkeypatch):
     checks._check_cache = CheckCache(
         {"unit": lasting, "token": lasting._replace(is_perishable=True)}
     )
+    precheck = checks.check_uncommitted(1, MagicMock(), tuple("abcdef"), MagicMock(ms=2))
+    assert [*precheck.cache.recent_results] == ["unit"]
+
     for ms, cached in ((5000, ["unit", "token"]), (1 + QUICK_CHECK_INTERVAL_MS, ["unit"])):
         (effect,) = checks.tick(MagicMock(ms=ms))
         assert [*effect.cache.recent_results] == cached

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from types import SimpleNamespace
+
 import pytest
 
 from pcsx.errors import Failed, TimedOut
 from pcsx.services.recipes import coming_up
 from pcsx.shell.core.run import Run
+from pcsx.shell.procedures.blockers import Blocker
 
 
 class Scripted(coming_up.ComingUp):
@@ -52,3 +55,12 @@ def test_the_time_until_the_service_runs_counts_for_the_rest_of_the_wait(monkeyp
     wait._started_at_s -= 40
     wait.wait()
     assert spent[0] >= 40
+
+
+def test_the_wait_lasts_until_the_address_has_moved(monkeypatch):
+    wait = Scripted((0, []), wait_s=0)
+    wait._instances = [SimpleNamespace(base_id="route", agent=("ocf", "pcsx", "move-address"))]
+    monkeypatch.setattr(wait, "_unpromoted", list)
+    monkeypatch.setattr(coming_up, "find_moving_address", lambda run, ids: Blocker("still moving"))
+    with pytest.raises(TimedOut, match="still moving"):
+        wait.wait()

@@ -8,6 +8,7 @@ from contextlib import nullcontext
 import pytest
 
 from pcsx.cib.state.transient import PRIVATE
+from pcsx.common.health import AgentHealth, Condition
 from pcsx.shell.procedures import health, machine, rolling, rolling_plan
 from tests.sim.commands.client_access_support import WEBSITE
 from tests.sim.commands.rollback_support import DATABASE, RESOURCES, Site
@@ -54,6 +55,15 @@ def test_service_returns_if_a_firewall_hides_it(site, line):
     site.firewall(*site.others)
     assert "192.0.2.9:80" in site.require_rollback(line)["error"]["message"]
     assert site.cluster.active("web") == [site.home]
+
+
+def test_move_waits_for_the_address(site):
+    moving = AgentHealth("being moved", "warning").having(Condition.MOVING_ADDRESS)
+    for name, value in zip(("health", "report"), moving.attribute_values(), strict=True):
+        site.set_attribute(site.others[0], f"{PRIVATE}pcsx-{name}-web", value)
+
+    ran = site.run("resource move site {other} --wait=4")
+    assert ran.status != 0 and "still moving the address" in ran.err, ran.err
 
 
 @slow

@@ -66,6 +66,32 @@ class Site(Planning):
         return [machine.name for machine in self.machines.values() if id in machine.services]
 
 
+class RentedSite(Site):
+    """A site whose checks of `vip` get no answer from an API."""
+
+    is_api_down = False
+
+    def check_starts(self, machine, order):
+        report, cache = super().check_starts(machine, order)
+        if self.is_api_down:
+            report |= {"unchecked": {"vip": "the API is down"}, "severities": {"vip": "late"}}
+        return RoundResult(report, cache)
+
+
+@pytest.mark.parametrize("is_mover", [True, False])
+def test_service_stays_while_its_address_cannot_move(typed, monkeypatch, is_mover):
+    site = RentedSite(typed)
+    site.is_api_down = True
+    if not is_mover:
+        site.must("resource move website n1")
+        return
+
+    monkeypatch.setattr("pcsx.change.impact.planner.ADDRESS_MOVERS", {("ocf", "pcsx", "dummy")})
+    for line in ("resource move website n1", "node drain n2"):
+        assert "would stop, because the API that moves vip does not answer" in site.refuses(line)
+    site.must("resource update web state=/other")
+
+
 @pytest.fixture
 def site(typed) -> Site:
     site = Site(typed)

@@ -9,6 +9,7 @@ An idle cluster must leave nine tenths of the project's 3,600 requests an hour t
 
 from __future__ import annotations
 
+import hashlib
 import os
 import time
 from collections.abc import Iterator
@@ -42,8 +43,8 @@ from pcsx.services.virtual_ip.agent.route.mover import (
 
 LOOK_INTERVAL_S: Final = 30
 """How often the cluster locates one of its addresses."""
-PROOF_S: Final = 540
-"""How long a proof of the token counts. That is just less than the interval of the checks."""
+PROOF_S: Final = 5
+"""How long a proof of the token counts. The check before a move must notice an outage."""
 PATIENCE_S: Final = 3.0
 BUSY_LIMIT_S: Final = 45.0
 """How long a move waits for other actions, such as the power-on of the fenced server."""
@@ -68,13 +69,19 @@ class HetznerMover(Mover):
         self._node = node
         self._settings = settings
 
+        own_settings = f"{settings.url} {settings.token} {settings.server_ids.get(node)}"
+        self.settings_digest = hashlib.sha256(own_settings.encode(errors="replace")).hexdigest()
+
     def locate(self) -> AddressLocation:
         with _as_mover_error():
             return self._cloud_address.locate()
 
     def move(self) -> None:
         has_rivals = is_alias(self.address) and sum(map(is_alias, self._settings.addresses)) > 1
-        with _as_mover_error(), alias_lock() if has_rivals else nullcontext():
+        with _as_mover_error(), alias_lock() if has_rivals else nullcontext("") as refusal:
+            if refusal:
+                self.move_warning = f"it was moved without the cluster's lock ({refusal})"
+
             began = time.monotonic()
             while True:
                 try:
@@ -89,12 +96,7 @@ class HetznerMover(Mover):
     def prove(self) -> None:
         with _as_mover_error():
             own = self._cache.get("own-server", CloudServer, self._prove_token, PROOF_S)
-            try:
-                self._cloud_address.check(own)
-            except HetznerError:
-                # The server may just have been attached to the network.
-                own = self._cache.get("own-server", CloudServer, self._prove_token, max_age_s=5)
-                self._cloud_address.check(own)
+            self._cloud_address.check(own)
 
     def _prove_token(self) -> CloudServer:
         """Return this node's server, if the token can change it."""

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import fcntl
+import os
 import subprocess
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from typing import Final, NamedTuple
 from xml.etree import ElementTree
@@ -21,6 +23,7 @@ from pcsx.system.interpreter import python_command
 
 _LOCK: Final = "pcsx-hetzner-aliases"
 _LOCK_WAIT_S: Final = 60
+_HELD: Final = "held"
 
 
 class CloudSettings(NamedTuple):
@@ -61,26 +64,46 @@ def parse_settings(xml: str) -> CloudSettings | None:
 
 
 @contextmanager
-def alias_lock() -> Iterator[None]:
+def alias_lock() -> Iterator[str]:
     """Keep the cluster's other addresses from changing any list of alias IPs meanwhile.
 
-    If the lock is not granted, the block runs anyway. The service must come back, and the monitor
-    of an address that is dropped in a race restores it.
+    Yield why the cluster has not granted the lock, as without quorum, or "" if it has. The block
+    runs anyway, because the service must come back, and then excludes only this node's other
+    addresses. The monitor of an address that is dropped in a race restores it.
     """
+    directory = f"{os.environ.get('PCSX_RUN_DIR') or '/run/pcsx'}/agents"
+    os.makedirs(directory, exist_ok=True)
+
+    with open(f"{directory}/hetzner-aliases.lock", "w") as local_lock:
+        fcntl.flock(local_lock, fcntl.LOCK_EX)
+        with _cluster_lock() as refusal:
+            yield refusal
+
+
+@contextmanager
+def _cluster_lock() -> Iterator[str]:
     # The command ends with its stdin, so the lock is released even if this process is killed.
-    hold = ("/bin/sh", "-c", "echo held; read _")
-    argv = [
-        *python_command(),
-        "-m",
-        "pcsx",
-        "lock",
-        "run",
-        _LOCK,
-        f"--wait={_LOCK_WAIT_S}",
-        "--",
-        *hold,
-    ]
-    with subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as holder:
+    hold = ("/bin/sh", "-c", f"echo {_HELD}; read _")
+    lock = ("lock", "run", _LOCK, f"--wait={_LOCK_WAIT_S}")
+    argv = [*python_command(), "-m", "pcsx", *lock, "--", *hold]
+
+    pipe = subprocess.PIPE
+    with subprocess.Popen(
+        argv, stdin=pipe, stdout=pipe, stderr=subprocess.STDOUT, text=True, errors="replace"
+    ) as holder:
         assert holder.stdout is not None
-        holder.stdout.readline()
-        yield
+        try:
+            yield _await_grant(holder.stdout)
+        finally:
+            holder.terminate()  # a stop of the resource must not wait for a grant
+
+
+def _await_grant(output: Iterable[str]) -> str:
+    """Return "" once the *output* of `pcsx lock run` shows the grant, or else its error."""
+    errors = []
+    for line in map(str.strip, output):
+        if line == _HELD:
+            return ""
+        if line:
+            errors.append(line.removeprefix("Error: "))
+    return errors[0] if errors else "pcsx lock has exited"

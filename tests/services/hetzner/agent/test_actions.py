@@ -8,10 +8,12 @@ from types import SimpleNamespace
 
 import pytest
 
+from pcsx.common.health import Condition
 from pcsx.services.hetzner.agent import actions, cache
 from pcsx.services.hetzner.agent.actions import HetznerMover
 from pcsx.services.hetzner.agent.cluster import CloudSettings, parse_settings
 from pcsx.services.virtual_ip.agent.route.mover import MoverRefused, MoverUnavailable
+from pcsx.services.virtual_ip.agent.route.steering import RouteState, steer
 from tests.rigs.hetzner.cloud import READ_ONLY_TOKEN, TOKEN
 
 FLOATING = "203.0.113.100"
@@ -99,6 +101,36 @@ def test_only_several_aliases_need_the_lock(cloud, monkeypatch, other, locks):
     monkeypatch.setattr(actions, "alias_lock", lambda: nullcontext(taken.append(1)))
     mover(cloud, ALIAS, addresses=[ALIAS, other]).move()
     assert len(taken) == locks
+
+
+def test_move_without_the_lock_is_reported(cloud, monkeypatch):
+    monkeypatch.setattr(actions, "alias_lock", lambda: nullcontext("no quorum"))
+    aliases = mover(cloud, ALIAS, addresses=[ALIAS, "10.79.0.101"])
+
+    state = steer(aliases, RouteState(), lambda: "", lambda _state: None)
+
+    assert cloud["n1"].aliases == [ALIAS]
+    assert state.severity == "warning" and "without the cluster's lock (no quorum)" in state.text
+
+
+def test_new_token_ends_the_back_off(cloud):
+    rejected = mover(cloud, ALIAS, token="revoked")
+    assert Condition.MOVING_ADDRESS in RouteState().health.conditions
+    state = steer(rejected, RouteState(), lambda: "", lambda _state: None)
+    assert Condition.MOVING_ADDRESS not in state.health.conditions
+
+    assert not state.is_due(300, state.attempted_s, rejected.settings_digest)
+    assert state.is_due(300, state.attempted_s, mover(cloud, ALIAS).settings_digest)
+
+
+def test_proof_notices_within_seconds_that_the_api_is_down(cloud, monkeypatch):
+    monkeypatch.setattr(cache, "time", SimpleNamespace(monotonic=lambda: 0))
+    mover(cloud, ALIAS).prove()
+
+    cloud.faults.away = "reset"
+    monkeypatch.setattr(cache, "time", SimpleNamespace(monotonic=lambda: 10))
+    with pytest.raises(MoverUnavailable):
+        mover(cloud, ALIAS).prove()
 
 
 @pytest.mark.parametrize("method", ["prove", "move"])

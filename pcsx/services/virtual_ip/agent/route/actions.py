@@ -122,7 +122,7 @@ class RouteResource:
         state = self._load()
         try:
             mover = self._create_mover()
-            if state.is_due(mover.look_interval_s, time.monotonic()):
+            if state.is_due(mover.look_interval_s, time.monotonic(), mover.settings_digest):
                 # A start is the cluster's own decision that the address belongs here.
                 find_objection = self._note_quorum if is_start else self._find_objection
                 state = steer(mover, state, find_objection, self._report)

@@ -41,6 +41,10 @@ class Mover(ABC):
     """What messages call the address, such as `192.0.2.9`."""
     look_interval_s: float = 0
     """The least time between two calls of `locate` while all is well, to spare a rate limit."""
+    settings_digest = ""
+    """Changes with the settings that restart nothing, such as a token. That ends any back-off."""
+    move_warning = ""
+    """What `move` has to report although it has succeeded."""
 
     @abstractmethod
     def locate(self) -> AddressLocation:

@@ -8,7 +8,7 @@ import time
 from collections.abc import Callable, Iterator
 from typing import Final, NamedTuple
 
-from pcsx.common.health import AgentHealth, HealthSeverity
+from pcsx.common.health import AgentHealth, Condition, HealthSeverity
 from pcsx.services.virtual_ip.agent.route.mover import (
     MOVE_LIMIT_S,
     QUERY_LIMIT_S,
@@ -41,14 +41,18 @@ class RouteState(NamedTuple):
     attempted_s: float | None = None
     taken_back_s: float | None = None
     contested_s: float | None = None
+    settings_digest: str = ""
+    """That of the mover in the last attempt."""
 
     @property
     def health(self) -> AgentHealth:
-        return AgentHealth(self.text, self.severity)
+        health = AgentHealth(self.text, self.severity)
+        is_moving = not (self.has_arrived or self.failures)
+        return health.having(Condition.MOVING_ADDRESS) if is_moving else health
 
-    def is_due(self, look_interval_s: float, now_s: float) -> bool:
+    def is_due(self, look_interval_s: float, now_s: float, settings_digest: str = "") -> bool:
         """Return whether it is time for another attempt."""
-        if self.attempted_s is None:
+        if self.attempted_s is None or settings_digest != self.settings_digest:
             return True
 
         interval_s = look_interval_s
@@ -92,7 +96,7 @@ def steer(
     *find_objection* returns why this node must not move it, or "". *report* gets the state during
     a move, which may take minutes.
     """
-    state = state._replace(attempted_s=time.monotonic())
+    state = state._replace(attempted_s=time.monotonic(), settings_digest=mover.settings_digest)
     address = mover.address
 
     try:
@@ -123,7 +127,11 @@ def steer(
             mover.move()
     except MoverError as error:
         return _failed(state, f"cannot move {address} to this node ({error})")
-    return _confirm_move(mover, state)
+
+    state = _confirm_move(mover, state)
+    if mover.move_warning and not state.severity:
+        return state._replace(text=f"{state.text}, but {mover.move_warning}", severity="warning")
+    return state
 
 
 def _locate(mover: Mover) -> AddressLocation:
