@@ -228,6 +228,32 @@ def test_udp_check_passes_only_while_a_local_socket_listens_there(bound, checked
     assert tried(check)
 
 
+def test_udp_check_sends_nothing_to_a_program():
+    with socket.socket(type=socket.SOCK_DGRAM) as server:
+        server.bind(("127.0.0.1", 0))
+        assert tried(f"udp://127.0.0.1:{server.getsockname()[1]}") == ""
+        with pytest.raises(BlockingIOError):
+            server.recv(1, socket.MSG_DONTWAIT)
+
+
+def test_udp_check_of_a_published_port_fails_if_the_container_has_closed_it(tmp_path, monkeypatch):
+    monkeypatch.setattr("pcsx.checker.udp_sockets._PROC", tmp_path)
+    with socket.socket(type=socket.SOCK_DGRAM) as proxy:
+        proxy.bind(("127.0.0.1", 0))
+        check = f"udp://127.0.0.1:{proxy.getsockname()[1]}"
+
+        with socket.socket(type=socket.SOCK_DGRAM) as container:
+            container.bind(("127.0.0.2", 0))
+            argv = f"-container-ip 127.0.0.2 -container-port {container.getsockname()[1]}"
+            (tmp_path / "7/fd").mkdir(parents=True)
+            (tmp_path / "7/fd/4").symlink_to(os.readlink(f"/proc/self/fd/{proxy.fileno()}"))
+            (tmp_path / "7/comm").write_text("docker-proxy\n")
+            (tmp_path / "7/cmdline").write_text(argv.replace(" ", "\0"))
+            assert tried(check) == ""
+
+        assert "nothing is listening" in tried(check)
+
+
 def test_udp_client_is_not_taken_for_a_server():
     with socket.socket(type=socket.SOCK_DGRAM) as client:
         client.connect(("127.0.0.1", 9))
