@@ -196,6 +196,13 @@ def test_command_without_a_user_names_root_so_that_it_has_a_home():
     assert "User=root\n" in Application.parse({"command": "/a"}).unit_file
 
 
+def test_new_udp_service_is_warned_about_the_source_of_its_replies(shell: Shell):
+    command = "recipe app vpn command=/a ip=192.0.2.9 port=1194/udp"
+    assert "Bind it to the virtual IP" in shell(command).err
+    assert "Bind it" not in shell(f"{command} --update").err
+    assert "Bind it" not in shell("recipe app web command=/a ip=192.0.2.8 port=80").err
+
+
 def test_udp_port_is_checked_at_the_virtual_ip(shell: Shell):
     shell.must("recipe app vpn unit=wg-quick@wg0 ip=192.0.2.9 port=51820/udp")
     assert targets(shell) == ["udp://192.0.2.9:51820"]
