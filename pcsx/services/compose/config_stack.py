@@ -81,6 +81,8 @@ class LocalImage(NamedTuple):
     digest: str
     volumes: tuple[str, ...]
     """The paths for which it creates anonymous volumes."""
+    id: str = ""
+    """What this node's engine calls it."""
 
 
 class StackFault(NamedTuple):
@@ -105,3 +107,5 @@ class StackInspection(NamedTuple):
     has_containers: bool = False
     written_paths: tuple[str, ...] = ()
     """The node's directories and files that the running containers can write."""
+    drifted: tuple[str, ...] = ()
+    """The services that are running another image than their next start would use."""

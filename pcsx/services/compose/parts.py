@@ -36,6 +36,7 @@ COMPOSE_VALUES: Final = """\
 
 _STACK_VALUES: Final = ("engine", "project", "profiles", "images")
 _OTHER_VALUES: Final = ("command", "unit", "schedule", "user", "directory", "stop_timeout")
+_ENGINE_SOCKETS: Final = ("docker.sock", "podman.sock")
 _START_S: Final = 300
 _STOP_MARGIN_S: Final = 90
 """The time that a stop has beyond the containers' grace periods."""
@@ -79,6 +80,8 @@ class ComposeStack(RecipePart):
         if not existing:
             findings += _check_running_once(values, params, inspections)
             findings += _check_override_files(params, nodes)
+        if not existing or params.get("volume_dir", "") != existing.get("volume_dir", ""):
+            findings += _check_engine_socket(stack)
 
         pairs = " ".join(f"{name}={quote(value)}" for name, value in params.items() if value)
         variables = {
@@ -267,6 +270,21 @@ def _check_running_once(
         command = StackSettings.parse(params).shell_line("stop")
         hint = f"On all but the node with the right data, run:\n    {command}"
         yield Finding.error("cannot-start", values["id"], text, hint=hint, force="cannot-start")
+
+
+def _check_engine_socket(stack: Stack) -> Iterator[Finding]:
+    """Such a container can create others, which are in no file. `:ro` does not prevent that."""
+    names = [
+        service.name
+        for service in stack.services
+        if any(basename(mount.source) in _ENGINE_SOCKETS for mount in service.mounts)
+    ]
+    if names:
+        text = (
+            f"{listed(names)} can create containers through the engine's socket. Their data does "
+            "not follow the stack, even with data=all, and they may keep running after a move"
+        )
+        yield Finding.warning("recipe-value", "compose", text)
 
 
 def _check_override_files(params: Values, nodes: Sequence[MachineFacts]) -> Iterator[Finding]:

@@ -172,7 +172,8 @@ class StackData:
             return
 
         id = self._values["id"]
-        text = f"the stack keeps data in {listed(places)}, which will not follow it to another node"
+        # The list is never shortened, because the user has to decide about each place.
+        text = f"the stack keeps data in {', '.join(places)}, which will not follow it"
         advice = "To mirror it, add data=all. If it is dispensable, add data=none."
         if ALL in self._values["data"].split(","):
             advice = "Mount a directory of its own, or add :ro if nothing writes to it."

@@ -71,6 +71,12 @@ def _unmet_by_stack(params: Mapping[str, str], node: MachineFacts) -> Iterator[U
             if service.is_built:
                 advice = f"build it on one node, and copy it with {settings.engine} save and load"
             yield Unmet(f"the image {service.image} is missing; {advice}")
+        elif service.name in inspection.drifted:
+            text = (
+                f"the service {service.name} is running another image than {service.image}, "
+                "to which the next restart or failover will switch it"
+            )
+            yield Unmet(text, is_risk=True)
 
     # The engine would put an empty directory in the place of a missing file.
     for path in (*inspection.stack.files, *list_config_mounts(inspection.stack, node)):

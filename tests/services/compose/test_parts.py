@@ -9,7 +9,7 @@ from pcsx.errors import Refused, Severity
 from pcsx.services.app.recipe import RECIPE
 from pcsx.services.compose.config_stack import LocalImage, StackFault, StackInspection
 from pcsx.services.compose.parts import ComposeStack
-from tests.services.compose.node_support import FILES, SHOP, fake_node
+from tests.services.compose.node_support import DB, FILES, SHOP, fake_node
 
 COMMAND = "recipe app shop compose=/srv/shop/compose.yaml data=none"
 WITH_DATA = SHOP._replace(volume_bytes={"shop_orders": 100 << 20})
@@ -75,16 +75,26 @@ def test_adopted_stack_first_runs_where_its_data_is():
     assert gather(SHOP, SHOP)[0]["first_node"] == ""
 
 
+def test_new_stack_with_the_engines_socket_gets_a_warning(shop):
+    assert "web can create containers" in shop(COMMAND).err
+    assert "can create containers" not in shop(f"{COMMAND} --update").err
+
+
+def test_stack_without_the_engines_socket_gets_no_warning():
+    without_socket = SHOP._replace(stack=SHOP.stack._replace(services=(DB,)))
+    assert gather(without_socket, data="all")[1] == []
+
+
 def test_data_is_named():
     images = SHOP.images | {"web:1": LocalImage("a", ("/cache",))}
-    _, (left, anonymous) = gather(SHOP._replace(images=images))
-    assert "in /srv/shop/uploads and the volume shop_orders," in left.text
+    _, (left, anonymous, _) = gather(SHOP._replace(images=images))
+    assert "in /srv/shop/uploads, the volume shop_orders," in left.text
     assert "/cache of web" in anonymous.text
 
 
 def test_all_data_is_taken_from_the_node_that_has_it():
     variables, findings = gather(SHOP, WITH_DATA, data="all")
-    assert findings == []
+    assert [finding.subject for finding in findings] == ["compose"]
     assert variables["data"] == "/srv/shop/uploads,/var/lib/pcsx-stacks/shop"
     assert (variables["source"], variables["extra_bytes"]) == ("n2", str(100 << 20))
     assert "source=n2" in variables["agent"]

@@ -29,6 +29,12 @@ def test_standby_needs_the_engine_the_images_and_the_mounted_files():
     assert texts(STACK, files={}) == ["/srv/shop/nginx.conf, which the stack uses, does not exist"]
 
 
+def test_service_that_runs_another_image_gets_a_warning():
+    (unmet,) = agents.unmet_now(STACK, fake_node(inspection=SHOP._replace(drifted=("web",))))
+    assert unmet.is_risk
+    assert "web is running another image than web:1" in unmet.text
+
+
 def test_files_and_images_are_compared_but_data_is_not():
     paths = ("/var/lib/docker/volumes/shop_orders/_data", "/var/run/docker.sock")
     inputs = agents.find_inputs(STACK, fake_node(inspection=SHOP._replace(written_paths=paths)))

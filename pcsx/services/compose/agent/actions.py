@@ -54,6 +54,8 @@ STABLE_S: Final = 5
 """How long the containers must stay up after a new version or a crash."""
 STARTUP_S: Final = 60
 """For this long after a start, a container that crashes at once is started again."""
+MANUAL_RESTART_S: Final = 5
+"""How long a stopped container has to return, because a person or a job may be restarting it."""
 RESTARTS_MAX: Final = 10
 RESTART_DELAY_S: Final = 2
 PROBE_S: Final = 25
@@ -165,13 +167,13 @@ def probe(engine: Engine, project: str) -> int:
 
 def monitor(engine: Engine, settings: StackSettings) -> None:
     """Raise `ActionFailed` unless each service has its containers, and they are healthy."""
-    containers = _list_patiently(engine, settings.project)
+    record = load_record(settings.project)
+    containers = _list_settled(engine, settings.project, record)
     if not is_running(containers):
         exited = [container for container in containers if container.exit_status]
         text = exited[0].describe_failure() if exited else "no container is running"
         raise _report(engine, ContainerFailure(text, exited[0] if exited else None), NOT_RUNNING)
 
-    record = load_record(settings.project)
     if record is None or record.container_ids != _list_ids(containers):
         record = _adopt(engine, settings, record)
     _require_no_restart_policy(engine, containers)
@@ -185,6 +187,25 @@ def monitor(engine: Engine, settings: StackSettings) -> None:
 
     with suppress(OSError):  # a full /run is not the stack's failure
         save_record(_update_record(record, containers))
+
+
+def _list_settled(engine: Engine, project: str, record: StackRecord | None) -> list[StackContainer]:
+    """Return the containers, after waiting for any that somebody may be restarting.
+
+    Otherwise, a job that ends with `compose restart nginx` would now and then restart the stack.
+    """
+    containers = _list_patiently(engine, project)
+    if record is None or not record.is_active:
+        return containers
+
+    until_s = time.monotonic() + min(MANUAL_RESTART_S, engine.remaining_s / 2)
+    while time.monotonic() < until_s:
+        failures = list(find_failures(record.stack.services, containers, record.completed))
+        if not failures or not all(failure.may_be_restarting for failure in failures):
+            break
+        time.sleep(POLL_S)
+        containers = _list_patiently(engine, project)
+    return containers
 
 
 def _list_patiently(engine: Engine, project: str) -> list[StackContainer]:

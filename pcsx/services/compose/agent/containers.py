@@ -55,6 +55,7 @@ class ContainerJson(TypedDict):
 
     Id: str
     Name: str
+    Image: str
     State: _State
     Config: _Config
     HostConfig: _HostConfig
@@ -78,6 +79,7 @@ class StackContainer(NamedTuple):
     written_paths: tuple[str, ...] = ()
     written_volumes: tuple[str, ...] = ()
     variables: tuple[tuple[str, str], ...] = ()
+    image_id: str = ""
 
     @classmethod
     def parse(cls, entry: ContainerJson) -> StackContainer:
@@ -103,6 +105,7 @@ class StackContainer(NamedTuple):
             written_paths=tuple(mount["Source"] for mount in mounts if mount["Type"] == "bind"),
             written_volumes=tuple(mount["Name"] for mount in mounts if mount["Type"] == "volume"),
             variables=tuple((name, value) for name, _, value in variables),
+            image_id=entry["Image"],
         )
 
     @property
@@ -113,6 +116,11 @@ class StackContainer(NamedTuple):
     @property
     def has_exited(self) -> bool:
         return self.state in ("exited", "stopped")
+
+    @property
+    def has_crashed(self) -> bool:
+        """Whether it has exited with an error, and not on a signal."""
+        return self.has_exited and 0 < self.exit_status < _SIGNAL_STATUS
 
     @property
     def is_working(self) -> bool:
@@ -134,6 +142,13 @@ class ContainerFailure(NamedTuple):
     container: StackContainer | None = None
     is_early_crash: bool = False
     """Whether the file's restart policy was meant to bridge it."""
+
+    @property
+    def may_be_restarting(self) -> bool:
+        """Whether `compose restart` or `compose up` could be between its stop and its start."""
+        if self.container is None:
+            return True
+        return not (self.container.state in ("running", "paused") or self.container.has_crashed)
 
 
 def has_completed(container: StackContainer, service: StackService) -> bool:
@@ -214,5 +229,5 @@ def _select(containers: Sequence[StackContainer], service: StackService) -> list
 
 
 def _is_early_crash(container: StackContainer, service: StackService) -> bool:
-    has_crashed = container.has_exited and 0 < container.exit_status < _SIGNAL_STATUS
-    return has_crashed and service.restart != "no" and container.lifetime_s < EARLY_CRASH_S
+    is_early = container.lifetime_s < EARLY_CRASH_S
+    return container.has_crashed and is_early and service.restart != "no"

@@ -79,6 +79,7 @@ class _ImageConfig(TypedDict, total=False):
 
 
 class _ImageJson(TypedDict):
+    Id: str
     RootFS: _Layers
     Config: _ImageConfig | None
 
@@ -264,7 +265,8 @@ def _read_image(entry: _ImageJson) -> LocalImage:
     settings = [config.get("Env"), config.get("Cmd"), config.get("Entrypoint")]
     content = [entry["RootFS"].get("Layers"), *(setting or [] for setting in settings)]
     digest = hashlib.sha256(json.dumps(content).encode()).hexdigest()
-    return LocalImage(digest, tuple(sorted(map(os.path.normpath, config.get("Volumes") or ()))))
+    volumes = tuple(sorted(map(os.path.normpath, config.get("Volumes") or ())))
+    return LocalImage(digest, volumes, entry["Id"])
 
 
 def _find_default_project(settings: StackSettings) -> str:

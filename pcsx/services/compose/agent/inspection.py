@@ -6,6 +6,7 @@ import json
 import os
 import sys
 import time
+from collections.abc import Mapping
 from contextlib import suppress
 from datetime import datetime
 from typing import Final
@@ -14,8 +15,9 @@ from pcsx.services.compose.agent import volumes
 from pcsx.services.compose.agent.containers import StackContainer, is_running
 from pcsx.services.compose.agent.engine import CannotRun, Engine, EngineError, EngineTimedOut
 from pcsx.services.compose.agent.masking import mask_secrets
+from pcsx.services.compose.agent.record import load_record
 from pcsx.services.compose.config import StackSettings
-from pcsx.services.compose.config_stack import Stack, StackFault, StackInspection
+from pcsx.services.compose.config_stack import LocalImage, Stack, StackFault, StackInspection
 
 TIMEOUT_S: Final = 26
 """It is below the limit of the caller, who could not say what has hung."""
@@ -35,13 +37,15 @@ def inspect_stack(engine: Engine, settings: StackSettings, *, measures: bool) ->
         stack = stack._replace(files=tuple(sorted(files)))
 
         containers = engine.list_containers(stack.project)
+        images = engine.list_images(service.image for service in stack.services)
         return StackInspection(
             stack=stack,
-            images=engine.list_images(service.image for service in stack.services),
+            images=images,
             volume_bytes=_measure_volumes(engine, stack) if measures else {},
             is_running=is_running(containers),
             has_containers=bool(containers),
             written_paths=() if measures else _list_written_paths(engine, containers),
+            drifted=_list_drifted(stack, images, containers),
         )
     except CannotRun as error:
         return StackInspection(error.fault)
@@ -49,6 +53,31 @@ def inspect_stack(engine: Engine, settings: StackSettings, *, measures: bool) ->
         return StackInspection(StackFault("no-answer", str(error)), stack)
     except EngineError as error:
         return StackInspection(StackFault("no-engine", str(error)), stack)
+
+
+def _list_drifted(
+    stack: Stack, images: Mapping[str, LocalImage], containers: list[StackContainer]
+) -> tuple[str, ...]:
+    """Return the services whose image has been replaced by hand, with `compose up` or `pull`."""
+    record = load_record(stack.project)
+    if record is None or not record.is_active:
+        return ()
+
+    # An image with a new name is being deployed, and the restart is still to come.
+    started = {service.name: service.image for service in record.stack.services}
+    expected_ids = {
+        service.name: images[service.image].id
+        for service in stack.services
+        if service.image in images and service.image == started.get(service.name)
+    }
+
+    drifted = {
+        container.service
+        for container in containers
+        if container.is_active and not container.is_one_off
+        if container.image_id != expected_ids.get(container.service, container.image_id)
+    }
+    return tuple(sorted(drifted))
 
 
 def _measure_volumes(engine: Engine, stack: Stack) -> dict[str, int]:

@@ -84,17 +84,18 @@ class FakeDocker:
                 self.add_volume(volume["name"])
 
         for name, service in self.config["services"].items():
-            policy = (service | (override or {}).get(name, {})).get("restart", "no")
+            merged = service | (override or {}).get(name, {})
             self.containers[name] = {
                 "Id": f"{next(self._numbers):064x}",
                 "Name": f"/shop-{name}-1",
+                "Image": merged["image"],
                 "Config": {
                     "Labels": {"com.docker.compose.service": name},
                     "Env": [
                         f"{key}={text}" for key, text in service.get("environment", {}).items()
                     ],
                 },
-                "HostConfig": {"RestartPolicy": {"Name": policy}},
+                "HostConfig": {"RestartPolicy": {"Name": merged.get("restart", "no")}},
                 "Mounts": [],
             }
             self._start(name)
@@ -190,7 +191,9 @@ class FakeDocker:
             case ["container", "inspect", *_]:
                 return json.dumps([self.containers[name] for name in names])
             case ["image", "inspect", "--", *images]:
-                entries = [{"RootFS": {"Layers": [image]}, "Config": {}} for image in images]
+                entries = [
+                    {"Id": image, "RootFS": {"Layers": [image]}, "Config": {}} for image in images
+                ]
                 return json.dumps(entries) if self.images.issuperset(images) else None
             case ["update", *_] if not self.can_update:
                 return None

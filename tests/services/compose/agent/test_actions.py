@@ -42,6 +42,19 @@ def test_dead_or_unhealthy_container_fails_the_monitor(docker, capsys, state):
     assert "db: cannot log in with ********" in errors
 
 
+@pytest.mark.parametrize("services", [["web"], ["web", "db"]])
+@pytest.mark.parametrize(("exit_status", "passes"), [(0, True), (137, True), (1, False)])
+def test_monitor_waits_for_a_restart_by_hand_but_not_after_a_crash(
+    docker, monkeypatch, services, exit_status, passes
+):
+    docker.act("start")
+    for name in services:
+        docker.set_state(name, "exited", exit_status)
+
+    monkeypatch.setattr("time.sleep", lambda _: docker.up())
+    assert (docker.act("monitor") == OK) is passes
+
+
 def test_removed_container_fails_the_monitor(docker):
     docker.act("start")
     del docker.containers["db"]
