@@ -54,6 +54,8 @@ class ScheduledJob(RecipePart):
         timezone, findings = _choose_timezone(values, cib, nodes)
         if values["unit"]:
             findings += _check_containers(values["unit"], nodes)
+        else:
+            findings += _check_user_field(values["command"], nodes)
         return {"is_job": "true", "job_timezone": timezone}, findings
 
     def derive(self, values: Values) -> Values:
@@ -186,6 +188,20 @@ def _check_containers(timer: str, nodes: Sequence[MachineFacts]) -> list[Finding
                 continue
             if launch := find_unit_launch(node, read_unit(node, settings.service)):
                 return [Finding.warning("recipe-value", "unit", launch.job_text)]
+    return []
+
+
+def _check_user_field(command: str, nodes: Sequence[MachineFacts]) -> list[Finding]:
+    """Warn if *command* begins with a user, as the lines in /etc/cron.d do after the schedule."""
+    match = re.match(r"\s*([a-z][\w-]*)\s", command)
+    if match is None or not nodes:
+        return []
+
+    word = match[1]
+    with suppress(PcsxError):  # the survey reports a node that does not respond
+        if not nodes[0].program(word) and nodes[0].query("user", word).status == 0:
+            text = f"the command begins with the user {word}. Remove that, and add user={word}"
+            return [Finding.warning("recipe-value", "command", text)]
     return []
 
 

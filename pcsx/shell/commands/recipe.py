@@ -108,7 +108,9 @@ def run_app(run: Run, words: list[str]) -> None:
 
     \b
     command='PROGRAM ARGUMENT...'   what to run, without a shell; or else
-    unit=NAME                       an existing systemd unit
+    unit=NAME                       an existing systemd unit or timer; or else
+    compose=FILE                    a Compose stack; data=all mirrors its data
+    schedule='30 2 * * *'           run the command as a job, in a shell
     user=, directory=, env_file=    how to run the command
     ip=ADDRESS[,ADDRESS]            virtual IPs that move with it
     via=none, via=/PATH/TO/COMMAND  how clients find it where ARP does not work

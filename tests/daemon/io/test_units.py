@@ -183,6 +183,28 @@ def test_a_monitor_tells_what_the_unit_is(tmp_path: Path):
     with_rig(tmp_path, body, web="active", idle="inactive", bad="failed")
 
 
+def test_command_that_exits_with_0_gets_a_hint_about_schedule(tmp_path: Path, monkeypatch):
+    unit = "pcsx-app-backup.service"
+
+    async def body(rig: Rig) -> None:
+        change = rig.manager.change
+        monkeypatch.setattr(rig.manager, "change", lambda name, _: change(name, "inactive"))
+        start = UnitTask(unit, "start", definition="[Service]\nExecStart=/bin/true\n")
+        rig.units.spawn(99, Invocation(("helper",), (), b"", 20_000, start))
+        started = await rig.exits.get()
+        assert (started.code, b"schedule=" in started.stderr) == (1, True)
+
+        monitored = await rig.do("pcsx-app-backup", "monitor")
+        assert (monitored.code, b"schedule=" in monitored.stderr) == (7, True)
+
+        rig.manager.fails.add(unit)
+        change(unit, "failed")
+        assert b"schedule=" not in (await rig.do("pcsx-app-backup", "monitor")).stderr
+        assert b"schedule=" not in (await rig.do("web", "monitor")).stderr
+
+    with_rig(tmp_path, body, web="inactive", **{"pcsx-app-backup": "inactive"})
+
+
 def test_a_unit_that_is_not_there_is_not_installed_but_is_stopped(tmp_path: Path):
     async def body(rig: Rig) -> None:
         assert (await rig.do("none", "start")).code == 5

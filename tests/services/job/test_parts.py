@@ -8,9 +8,11 @@ import pytest
 
 from pcsx.cib.edit.read import agent_of, every_parameter
 from pcsx.errors import Refused
+from pcsx.services.app.recipe import RECIPE
 from pcsx.services.job.config import Job, first_command_of
 from pcsx.services.job.parts import ScheduledJob
 from pcsx.services.job.service import JOB_AGENT
+from tests.services.compose.node_support import fake_node
 from tests.shell.support import Shell
 
 BACKUP = "recipe app backup command=/opt/backup schedule=@daily timezone=Europe/Berlin"
@@ -106,3 +108,10 @@ def test_cluster_with_an_earlier_release_refuses_a_schedule_and_keeps_a_timer_pl
 
     with pytest.raises(Refused, match=r"needs pcsx 0\.7"):
         ScheduledJob().derive(values | {"schedule": "daily", "is_job": "true"})
+
+
+@pytest.mark.parametrize(("command", "hints"), [("root certbot renew", 1), ("docker ps", 0)])
+def test_user_field_of_a_system_crontab_is_pointed_out(command: str, hints: int):
+    values = RECIPE.with_defaults({"id": "renew", "schedule": "@daily", "command": command})
+    _, findings = ScheduledJob().gather(values | {"timezone": "UTC"}, None, [fake_node()])
+    assert ["user=root" in finding.text for finding in findings] == [True] * hints
