@@ -261,15 +261,16 @@ DOWN_WHILE_WAITING = _kind("down-while-waiting", "waiting", "critical", "pcsx st
 NOT_RECOVERED = _kind("not-recovered", "failed-operation", "critical",
     "pcsx why --failed {resource}\npcsx resource cleanup {resource}",
     "A service has failed, and has not been recovered yet.")
-NOT_RUNNING = _kind("not-running", "not-running", "critical", "pcsx why {resource}",
-    "A service should be running, but cannot start.")
-KEPT_STOPPED = _kind("kept-stopped", "not-running", "warning", "pcsx why {resource}",
-    "A fence device is not running, or the configuration keeps a resource stopped.")
+# A missing primary comes first, because it keeps the services that need its data stopped.
 UNPROMOTED = _kind("unpromoted", "unpromoted", "critical", "pcsx why {resource}",
     "A promotable resource has no primary.")
 PRIMARY_IN_STANDBY = _kind("primary-in-standby", "unpromoted", "critical",
     "pcsx node unstandby {standbys}",
     "No instance is promoted, because a node in standby might have the latest data.")
+NOT_RUNNING = _kind("not-running", "not-running", "critical", "pcsx why {resource}",
+    "A service should be running, but cannot start.")
+KEPT_STOPPED = _kind("kept-stopped", "not-running", "warning", "pcsx why {resource}",
+    "A fence device is not running, or the configuration keeps a resource stopped.")
 KEPT_UNPROMOTED = _kind("kept-unpromoted", "unpromoted", "warning", "pcsx why {resource}",
     "The configuration keeps all instances unpromoted.")
 SERVICE_CRITICAL = _kind("service-critical", "health", "critical", "pcsx why {resource}",

@@ -28,6 +28,12 @@ def test_cause_is_listed_once_and_before_its_consequences():
     assert order_by_cause([latent, db, web, web, stuck, lost]) == [lost, stuck, web, latent]
 
 
+def test_missing_primary_is_listed_before_the_services_that_wait_for_it():
+    stopped = new_problem(kinds.NOT_RUNNING, "", resources=["shop-ip"])
+    unpromoted = new_problem(kinds.UNPROMOTED, "", resources=["shop-volume"])
+    assert order_by_cause([stopped, unpromoted]) == [unpromoted, stopped]
+
+
 def test_alarm_is_identified_by_kind_and_subjects():
     status = status_object(cluster(primitive("db"), histories={"a": started("db")}), None, NOON)[0]
 

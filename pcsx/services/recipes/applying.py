@@ -182,8 +182,9 @@ class RecipeRun:
         try:
             self._run.judge(self._findings)
         except Refused:
-            # The same recipe may have just started the service from another node.
-            self._run.check_if_overtaken(self._session.base)
+            # The same recipe may have just started the service from another node. Other changes
+            # do not count, or each update of a volume's record would repeat all checks.
+            self._run.check_if_overtaken(self._session.base, section="resources")
             raise
 
     def _commit(self, names: list[str]) -> None:

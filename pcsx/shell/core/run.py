@@ -227,10 +227,19 @@ class Run(CommandContext):
         if self.confirm_s:
             self.note_new_deadline(f"{version.admin_epoch}.{version.epoch}")
 
-    def check_if_overtaken(self, base: Cib) -> None:
-        """After an error, have `--idempotent` retry if the configuration is no longer *base*."""
-        if self.flag("idempotent"):
-            self.was_overtaken = self.source.cib().version.epoch != base.version.epoch
+    def check_if_overtaken(self, base: Cib, *, section: str = "") -> None:
+        """After an error, have `--idempotent` retry if the configuration is no longer *base*.
+
+        With *section*, only a change in that section of the configuration counts.
+        """
+        if not self.flag("idempotent"):
+            return
+
+        present = self.source.cib()
+        if section:
+            self.was_overtaken = present.sections.get(section) != base.sections.get(section)
+        else:
+            self.was_overtaken = present.version.epoch != base.version.epoch
 
     def note_new_deadline(self, change: str) -> None:
         """Report that the unconfirmed *change* is now undone when `--confirmed` says."""

@@ -200,6 +200,8 @@ def _run_with_retries(run: Run, work: Callable[[Run], object]) -> None:
             from pcsx.shell.invocation.repeats import recommend_idempotent
 
             raise recommend_idempotent(run, error)
+
+        run.progress({"text": "The configuration has changed meanwhile. Starting again."})
         run.start_again()
 
 

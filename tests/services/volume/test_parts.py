@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 import pytest
+from lxml import etree
 
+from pcsx.cib.document import Cib, parse_tree
 from pcsx.cib.edit import read
+from pcsx.errors import Finding
 from pcsx.services.volume.parts import MirroredData
 from tests.change.support import live
 from tests.services.volume.nodes_support import DIRECTORY, RECIPE, SHOP, content, site
@@ -191,3 +194,29 @@ def test_wait_includes_the_second_copy():
     replicas = [{"is_current": True}, {"is_current": False}, {}]
     assert MirroredData().awaited(values, {"v": replicas})
     assert not MirroredData().awaited(values, {"v": [*replicas, {"is_current": True}]})
+
+
+@pytest.mark.parametrize(("section", "attempts"), [("crm_config", 1), ("resources", 2)])
+def test_refused_recipe_starts_again_only_after_a_change_of_resources(
+    site, monkeypatch, section, attempts
+):
+    checks = []
+
+    def change_configuration():
+        tree = parse_tree(site.cib.to_bytes())
+        tag = "group" if section == "resources" else "cluster_property_set"
+        etree.SubElement(tree.find(f"configuration/{section}"), tag, id="meanwhile")
+        tree.set("epoch", str(int(tree.get("epoch")) + 1))
+        site.cluster._cib = Cib(tree)
+
+    def check_readiness(*_):
+        if not checks:
+            change_configuration()
+        checks.append(None)
+        return [Finding.error("not-checked", "shop", "n2 has not answered")]
+
+    monkeypatch.setattr("pcsx.services.recipes.applying.check_start_readiness", check_readiness)
+    ran = site(RECIPE)
+
+    assert ran.status and len(checks) == attempts
+    assert ("Starting again" in ran.err) == (attempts > 1)

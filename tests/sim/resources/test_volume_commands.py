@@ -50,6 +50,14 @@ def test_status_and_metrics_show_the_copies(volumes, typed):
     assert f'pcsx_volume_free_bytes{{resource="shop-volume"}} {volume["free_bytes"]}' in metrics
 
 
+def test_grow_says_what_will_happen_and_never_shrinks(volumes, typed):
+    refused = typed(volumes.cluster, 1, "volume grow shop 32M --force")
+    assert refused.status and "cannot shrink" in refused.err
+
+    ran = typed(volumes.cluster, 1, "volume grow shop 20G")
+    assert "will grow to 20G" in ran.out + ran.err
+
+
 def test_node_with_the_only_current_copy_is_not_renamed(volumes, typed):
     cluster = volumes.cluster
     volumes.drbd.is_link_cut = True

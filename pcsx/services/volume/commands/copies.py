@@ -65,6 +65,9 @@ def grow(run: Run, words: list[str]) -> None:
         run.mark_no_change()
         run.note(f"{volume.id} already has the size {format_size(size_bytes)}.")
         return
+    if size_bytes < volume.size_bytes and volume.record is not None:
+        size = format_size(volume.size_bytes)
+        raise Failed(f"{volume.id} has the size {size}, and cannot shrink")
 
     before_bytes = _find_size(read_instances(run, volume)) if run.is_live else 0
     run.change(
@@ -73,6 +76,11 @@ def grow(run: Run, words: list[str]) -> None:
 
     goal = f"{volume.id} has grown, which needs both copies"
     wait_until(run, volume, goal, lambda instances: _find_size(instances) > before_bytes)
+    if run.is_live and run.wait_s is None and not run.flag("dry-run"):
+        run.note(
+            f"{volume.id} will grow to {format_size(size_bytes)} as soon as both copies are "
+            "connected. To see its size, run pcsx volume status."
+        )
 
 
 def _find_size(instances: Instances) -> int:
@@ -183,11 +191,13 @@ def _describe_loss(volume: ConfiguredVolume, node: str) -> str:
     if record is None or node in record.current:
         return f"It is unknown whether the copy on {node} has all writes. Any others would be lost."
 
-    since = f"since {node} lost contact"
-    if record.lost_since:
-        moment = datetime.fromtimestamp(record.lost_since, UTC).astimezone()
-        since += f", before {moment:%F %T %Z},"
-    return f"All that was written on {listed(sorted(record.current))} {since} would be lost."
+    holders = listed(sorted(record.current))
+    loss = f"All writes on {holders} since {node} lost contact would be lost."
+    if not record.lost_since:
+        return loss
+
+    moment = datetime.fromtimestamp(record.lost_since, UTC).astimezone()
+    return f"{loss} The disconnection was recorded at {moment:%F %T %Z}."
 
 
 def _find_instance(run: Run, words: list[str]) -> tuple[ConfiguredVolume, str, Instances]:
