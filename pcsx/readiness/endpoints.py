@@ -15,7 +15,13 @@ from pcsx.cib.resources.agents import virtual_ip_in
 from pcsx.common.checksums import checksum_of
 from pcsx.readiness.model import Endpoint, StartReport
 from pcsx.readiness.start_checks import StartCheck
-from pcsx.services.catalog import ADDRESS_AGENTS, ADDRESS_MOVERS, DATABASE_AGENTS, DEFAULT_PORTS
+from pcsx.services.catalog import (
+    ADDRESS_AGENTS,
+    ADDRESS_MOVERS,
+    DATABASE_AGENTS,
+    DEFAULT_PORTS,
+    VOLUME_AGENTS,
+)
 
 CLIENTS_ONLY: Final = "pcsx-clients-only"
 """The meta attribute with the ports of a virtual IP that other nodes may not use, or `all`."""
@@ -94,6 +100,10 @@ def _normalized(text: str) -> str:
 
 def _ports(check: StartCheck, address: str, listeners: Listeners) -> set[int]:
     """Return the ports on which the resource of *check* serves clients at *address*."""
+    # A volume's port is for its mirror. It never answers here, so the address would seem dead.
+    if check.agent in VOLUME_AGENTS:
+        return set()
+
     named = set(check.probable_ports)
     if listeners:
         public = {port for host, port in listeners if host in (*_WILDCARDS, address)}
