@@ -81,7 +81,10 @@ def describe_secondary(view: NodeView, faults: list[str], *, has_split_brain: bo
 def _describe_unusable(obstacle: PromotionObstacle, view: NodeView) -> AgentHealth:
     text = explain_obstacle(obstacle, view)
     has_source = any(report.is_current for report in view.reports.values())
-    if has_source and view.mirror.disk is DiskState.INCONSISTENT:
+
+    # After a resync, the record follows with the primary's next monitor.
+    is_catching_up = view.mirror.is_connected or view.mirror.disk is DiskState.INCONSISTENT
+    if has_source and is_catching_up:
         return warning("standby, waiting for its copy to be synchronized")
     if has_source or decisions.is_current(view):
         return warning(text)

@@ -18,18 +18,22 @@ RECORD = VolumeRecord(
 )
 PRIMARY = {"n1": NodeReport(token="aa", is_ready=True, is_current=True)}
 
+EMPTY = MirrorState(exists=True, disk=DiskState.INCONSISTENT)
+FILLED = MirrorState(exists=True, disk=DiskState.UP_TO_DATE, is_connected=True)
+CUT_OFF = MirrorState(exists=True, disk=DiskState.CONSISTENT)
+
 
 @pytest.mark.parametrize(
-    ("disk", "reports", "text"),
+    ("mirror", "reports", "text"),
     [
-        (DiskState.INCONSISTENT, PRIMARY, "waiting for its copy to be synchronized"),
-        (DiskState.INCONSISTENT, {}, "its copy is stale"),
-        (DiskState.CONSISTENT, PRIMARY, "its copy is stale"),
+        (EMPTY, PRIMARY, "waiting for its copy to be synchronized"),
+        (FILLED, PRIMARY, "waiting for its copy to be synchronized"),
+        (EMPTY, {}, "its copy is stale"),
+        (CUT_OFF, PRIMARY, "its copy is stale"),
     ],
 )
-def test_new_copy_is_not_called_stale_while_the_primary_can_fill_it(disk, reports, text):
+def test_new_copy_is_not_called_stale_while_the_primary_can_fill_it(mirror, reports, text):
     settings = VolumeSettings.parse(SETTINGS | {"minor": "100", "port": "7800"})
-    mirror = MirrorState(exists=True, disk=disk)
     view = NodeView("n2", settings, RECORD, LocalCopy("bb", RECORD), mirror, reports)
 
     assert text in describe_secondary(view, [], has_split_brain=False).text
