@@ -34,6 +34,8 @@ class Drift(NamedTuple):
     paths: tuple[str, ...]
     ignored: tuple[str, ...]
     """The differences that have been accepted before."""
+    is_reference_arbitrary: bool = False
+    """Whether *reference* is merely the first node by name, because none is known to be active."""
 
     @property
     def text(self) -> str:
@@ -48,7 +50,12 @@ class Drift(NamedTuple):
         verb = "is" if len(self.paths) == 1 else "are"
 
         # Some services also compare things that are not files, such as container images.
-        if any(path.startswith("/") for path in self.paths):
+        has_files = any(path.startswith("/") for path in self.paths)
+        if has_files and self.is_reference_arbitrary:
+            # Copying from a node that nobody has chosen could replace the only good version.
+            command = f"pcsx resource copy-config {self.resource} --from NODE"
+            fix = f"Copy the right version with {command}"
+        elif has_files:
             command = f"pcsx resource copy-config {self.resource} --from {self.reference}"
             fix = f"Copy from there with {command}"
         else:
@@ -103,7 +110,8 @@ def find_drift(reports: Mapping[str, StartReport], reference: str = "") -> Itera
             if config["basis"] != configs[model]["basis"]:
                 yield Drift(resource, node, model, (), ignored)
             elif paths := _differing_paths(config, configs[model]):
-                yield Drift(resource, node, model, paths, ignored)
+                is_arbitrary = not (reference or active)
+                yield Drift(resource, node, model, paths, ignored, is_arbitrary)
 
 
 def _differing_paths(own: ConfigDigests, reference: ConfigDigests) -> tuple[str, ...]:

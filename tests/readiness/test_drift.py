@@ -59,5 +59,11 @@ def test_only_a_defect_that_another_node_lacks_is_reported():
 
 def test_copying_is_advised_only_for_files():
     for name, is_advised in (("/etc/web/a", True), ("image:web", False)):
-        (drift,) = find_drift({"n1": report({name: "1"}), "n2": report({name: "2"})})
+        active = report({name: "1"}, is_running=True)
+        (drift,) = find_drift({"n1": active, "n2": report({name: "2"})})
         assert ("pcsx resource copy-config web --from n1" in drift.text) == is_advised
+
+
+def test_no_source_is_suggested_while_no_node_is_active():
+    (drift,) = find_drift({"n1": report({}), "n2": report({"/a": "1"})})
+    assert "--from NODE" in drift.text
