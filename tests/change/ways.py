@@ -149,7 +149,7 @@ class Trial:
         self.findings: list[Finding] = []
         faults = dict.fromkeys(places(case.faults), "it is broken")
         self.precheck = SimpleNamespace(
-            faults=faults, fatal=(), unanswered={}, warnings=[], unchecked=frozenset()
+            faults=faults, fatal=(), unanswered={}, warnings=[], unchecked=frozenset(), late=set()
         )
         finish = runner.finish
 
