@@ -23,7 +23,8 @@ def test_faults_are_fresh_and_limited_to_the_given_resources(typed):
     cluster.broken = "n2"
     with typed.connected(cluster, 1):
         cib = LiveSource(5).cib()
-        assert check_starts(cib, ["web"]) == ({("web", "n2"): "bad syntax"}, set(), {}, [], set())
+        faults = {("web", "n2"): "bad syntax"}
+        assert check_starts(cib, ["web"]) == (faults, set(), {}, [], set(), set())
         assert check_starts(cib, ["other"]).faults == {}
         typed.requests.clear()
         assert check_starts(cib, []).faults == {}
