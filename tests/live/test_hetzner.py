@@ -67,6 +67,7 @@ def test_client_gets_the_application_and_the_database_back_after_a_power_cut():
         active = add_shop(cluster, FLOATING, IPV6, ALIASES[0])
         standby = partner_of(active)
         cluster.pcsx(f"recipe run postgresql id=db ip={ALIASES[1]} --wait={PATIENCE_S}")
+        until(lambda: is_green(cluster), PATIENCE_S, "the replica can take over", 3)
         if lab.holder_of(ALIASES[1]) is not active:
             cluster.pcsx(f"resource move db {active.name} --promoted --wait={PATIENCE_S}")
 
