@@ -8,36 +8,21 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from tests.live.cluster import PCSX, SERVICE, Cluster
-from tests.live.lab import Lab, Machine, until
+from tests.live.cluster import SERVICE, Cluster
+from tests.live.lab import Machine, until
+from tests.live.witness_support import pair_with_witness, witness_command
 
 pytestmark = pytest.mark.live
 
 Figure = Callable[[str, str, float | str], None]
 
 
-def witness_command(machine: Machine, verb: str) -> str:
-    return f"{PCSX} witness {verb} --address {machine.address} --state-dir /var/lib/pcsx/witness"
-
-
 @pytest.fixture(scope="module")
 def pair() -> Iterator[Cluster]:
-    with Lab(3) as lab:
-        cluster = Cluster(lab)
-        lab.power_on()
-        *nodes, third = lab.machines
-        lab.machines = nodes
-        cluster.form(power=False)
-        cluster.fencing()
-        third.spawn(witness_command(third, "run"), "witness.log")
-        until(lambda: (third.path("/var/lib/pcsx/witness/identity.key")).exists(), 20, "it runs")
-        token = third.run(witness_command(third, "token")).out.strip()
-        cluster.pcsx(f"quorum witness add {token}")
-        cluster.web()
-        cluster.third = third  # type: ignore[attr-defined]
-        lab.comes_back = True
+    with pair_with_witness() as (cluster, witness):
+        cluster.third = witness  # type: ignore[attr-defined]
+        cluster.lab.comes_back = True
         yield cluster
-        lab.machines = [*nodes, third]
 
 
 def quorate(cluster: Cluster) -> list[Machine]:
