@@ -28,8 +28,8 @@ pytestmark = [
 ]
 
 PATIENCE_S = 300
-EXPIRY_S = 24
-"""Twice the watchdogs' timeout."""
+WATCHDOG_TIMEOUT_S = 12
+EXPIRY_S = 2 * WATCHDOG_TIMEOUT_S
 ADDRESS = f"{NET}.9"
 PROGRAM = f"""#!/bin/bash
 exec 3< <(exec /opt/busybox httpd -f -p 8080 -h /etc)
@@ -143,7 +143,10 @@ def test_setup_arms_the_watchdogs_and_the_program_serves(cluster: EmulatedCluste
         await_answer(cluster, number)
     # An emulated start can time out, which moves the program. Two copies would alternate.
     assert len(holders(cluster)) == len(set(holders(cluster)))
+
+    # The watchdogs' timeout follows the failure timeout, and the manual shows the default.
     status = cluster.machines[1].run("pcsx stonith watchdog status").out
+    status = status.replace(f"timeout {WATCHDOG_TIMEOUT_S} s", "timeout 5 s")
     assert f"```text\n{status}\n```" in (ROOT / "docs/configure/fencing.md").read_text()
 
 
@@ -197,7 +200,8 @@ def test_softdog_is_loaded_on_request_and_after_a_reboot(cluster: EmulatedCluste
     disable_watchdogs(cluster)
     with expect_failover(cluster, is_reset=True) as victim:
         machine = cluster.machines[victim]
-        machine.run("rmmod i6300esb")
+        # Otherwise pcsx would load the driver again, and prefer it to softdog.
+        machine.run("rmmod i6300esb && rm $(modinfo --filename i6300esb) && sync")
         refusal = machine.run("! pcsx stonith watchdog enable && test ! -e /sys/module/softdog")
         assert f"n{victim} has no watchdog" in refusal.out
         machine.run("pcsx stonith watchdog enable --softdog")
