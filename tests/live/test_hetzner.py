@@ -181,6 +181,14 @@ def test_token_and_servers_follow_the_life_of_a_cluster():
 
         assert "read-only" in run(second, "hetzner token", READ_ONLY_TOKEN, check=False)
         assert "rejects" in run(second, "hetzner token", "mistyped", check=False)
+
+        # After the dry runs, fencing still uses the first token.
+        run(second, "hetzner token --dry-run", SECOND_TOKEN)
+        run(second, "hetzner enable --dry-run", SECOND_TOKEN)
+        permission = lab.cloud.tokens.pop(SECOND_TOKEN)
+        run(first, "stonith test")
+        lab.cloud.tokens[SECOND_TOKEN] = permission
+
         run(second, "hetzner token", SECOND_TOKEN)
         del lab.cloud.tokens[TOKEN]
         run(third, "stonith test")

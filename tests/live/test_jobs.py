@@ -124,6 +124,14 @@ def test_failed_run_is_reported_until_it_is_cleared(cluster: Cluster):
 
     until(is_alerted, 120, "the alert", 0.5)
     cluster.pcsx("alert delete page")
+
+    before = runs(cluster, "tick")
+    cluster.pcsx("job run tick --dry-run")
+    cluster.pcsx("job clear tick --dry-run")
+    cluster.settle()
+    assert runs(cluster, "tick") == before
+    assert "job-failed" in problem_kinds(cluster)
+
     cluster.pcsx("job clear tick")
     assert not [kind for kind in problem_kinds(cluster) if kind.startswith("job-")]
 

@@ -202,6 +202,10 @@ def test_without_quorum_no_command_runs(cluster: Daemons, tmp_path: Path):
     for name in ("n2", "n3"):
         cluster.nodes.strike(cluster[name])
     until(lambda: not cluster.json("n1", "status")["cluster"]["quorate"], 60, "quorum is lost")
-    assert "quorum" in refused(cluster, f"node rolling --wait=2 -- touch {tmp_path}/ran")
-    assert "quorum" in refused(cluster, "drill --yes")
+
+    # Either the daemon refuses a request, or the command gives up on the status's problem.
+    for line in (f"node rolling --wait=2 -- touch {tmp_path}/ran", "drill --yes"):
+        result = json.loads(cluster.run("n1", "--json", *shlex.split(line)).stdout)
+        error = result["error"]
+        assert error["code"] == "no-quorum" or "No quorum" in error["message"] + error["hint"]
     assert not (tmp_path / "ran").exists()
