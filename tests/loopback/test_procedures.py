@@ -205,7 +205,9 @@ def test_without_quorum_no_command_runs(cluster: Daemons, tmp_path: Path):
 
     # Either the daemon refuses a request, or the command gives up on the status's problem.
     for line in (f"node rolling --wait=2 -- touch {tmp_path}/ran", "drill --yes"):
-        result = json.loads(cluster.run("n1", "--json", *shlex.split(line)).stdout)
-        error = result["error"]
+        ran = cluster.run("n1", "--json", *shlex.split(line))
+        assert ran.returncode, ran.stdout + ran.stderr
+
+        error = json.loads(ran.stdout)["error"]
         assert error["code"] == "no-quorum" or "No quorum" in error["message"] + error["hint"]
     assert not (tmp_path / "ran").exists()
