@@ -21,28 +21,8 @@ Range = tuple[int, int]
 """The lowest and the highest level that a release supports."""
 
 
-FEATURES: Final[Range] = (OLDEST_LEVEL, 7)
+FEATURES: Final[Range] = (OLDEST_LEVEL, 8)
 """The levels that this release speaks."""
-
-KEPT_COPIES: Final = 7
-"""From this level on, one copy of a duplicable service keeps running after a split."""
-
-KEYED_CONFIG_DIGESTS: Final = 7
-"""From this level on, the nodes compare the configuration files of services by keyed digests."""
-
-LAST_NODES: Final = 7
-"""From this level on, the log records where each resource has run last."""
-
-WATCHDOG_TIMING: Final = 7
-"""From this level on, the cluster can set the watchdogs' timeout, and the wait for a watchdog
-counts from the last contact with its node.
-"""
-
-WATCHDOG_PLACEMENT: Final = 7
-"""From this level on, all nodes can read a decision that avoids a node without a watchdog."""
-
-REACH_RECORDS: Final = 7
-"""From this level on, the log records where each virtual IP was reached, and where it was not."""
 
 
 def speaks(features: Range, level: int) -> bool:

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import ast
 import json
 import re
 import subprocess
 import sys
+from collections.abc import Iterator
 from importlib import import_module
+from importlib.util import resolve_name
+from itertools import chain
 from pathlib import Path
 
 import pytest
@@ -19,6 +23,7 @@ import asyncio, json, os, sys
 from pcsx.agents import Call, Host, bundled, invocation_of
 from pcsx.daemon.io import agent_forks
 from pcsx.daemon.io.children import Children
+from pcsx.services import catalog
 
 os.rename("pcsx", "replaced")
 os.symlink(sys.argv[1], "pcsx")
@@ -27,7 +32,7 @@ loop = asyncio.new_event_loop()
 children = Children(loop, lambda _, exit: future.set_result(exit), group_begins=lambda _: None)
 host = Host(run_dir=os.getcwd())
 exits = {}
-for type in bundled.RESOURCE_AGENTS:
+for type in (*bundled.TEST_AGENTS, *catalog.BUNDLED_PROGRAMS):
     for action in ("meta-data", "no-such-action"):
         future = loop.create_future()
         children.spawn(1, invocation_of(Call(("ocf", "pcsx", type), action, "a"), host))
@@ -36,12 +41,12 @@ for type in bundled.RESOURCE_AGENTS:
 has_forked = bool(children._forks._pid)
 children.close()
 
-tables = bundled.OCF_AGENTS, bundled.SUBSTITUTES, bundled.FENCE_AGENTS, bundled.HELPERS
+tables = bundled.INTERNAL_AGENTS, bundled.SUBSTITUTES, bundled.FENCE_AGENTS, bundled.HELPERS
 files = [file for table in (*tables, bundled.CONTAINER_SCRIPTS) for file in table.values()]
 files += [bundled.ALERT_AGENT, bundled.CONTAINER_TOOL, bundled.CONTAINER_ENGINE]
 files += ["adapters/__main__.py", "fence_glue.py", "fork_server.py"]
 missing = [file for file in files if not os.path.exists(host.bundled(file)[-1])]
-print(json.dumps([exits, has_forked, missing, list(bundled.ADAPTERS.values())]))
+print(json.dumps([exits, has_forked, missing, list(catalog.ADAPTERS.values())]))
 """
 
 
@@ -65,15 +70,34 @@ def test_released_daemon_reaches_each_agent_by_path_and_through_its_fork_server(
             assert code > 1, (call, stderr)
 
 
+def find_late_imports(file: Path, root: Path) -> Iterator[tuple[str, str]]:
+    """Yield the module and the name of everything that the functions in *file* import from pcsx."""
+    package = ".".join(file.parent.relative_to(root).parts)
+    nodes = ast.walk(ast.parse(file.read_text()))
+    functions = [node for node in nodes if isinstance(node, ast.FunctionDef)]
+
+    for node in chain.from_iterable(map(ast.walk, functions)):
+        if isinstance(node, ast.ImportFrom):
+            module = resolve_name("." * node.level + (node.module or ""), package)
+            if module.startswith("pcsx"):
+                yield from ((module, alias.name) for alias in node.names)
+
+
+def can_import(module: str, name: str) -> bool:
+    try:
+        return hasattr(__import__(module, fromlist=[name]), name)
+    except ImportError:
+        return False
+
+
 @pytest.mark.gate
 def test_unfinished_call_of_a_released_agent_finds_what_it_imports_late(tmp_path: Path):
     unpack_released(tmp_path)
-    late_imports = [
-        (f"pcsx.agents.bundled.{file.parent.name}.{module}", name)
-        for file in tmp_path.glob("pcsx/agents/bundled/*/*.py")
-        for module, names in re.findall(r"(?m)^ +from \.(\w+) import (.+)", file.read_text())
-        for name in names.split(", ")
+    files = [
+        *tmp_path.glob("pcsx/services/*/agent/**/*.py"),
+        *tmp_path.glob("pcsx/services/ocf/*.py"),
     ]
+    late_imports = [entry for file in files for entry in find_late_imports(file, tmp_path)]
 
     assert len(late_imports) > 10
-    assert [entry for entry in late_imports if not hasattr(import_module(entry[0]), entry[1])] == []
+    assert [entry for entry in late_imports if not can_import(*entry)] == []

@@ -12,7 +12,7 @@ from tests.released.tree import unpack_released
 FIRST_CHANGE = """
 import sys
 import pcsx.daemon.node
-from pcsx.cib.change_check import check_change
+from pcsx.cib.validation.change_check import check_change
 from pcsx.cib.document import Cib
 
 assert "pcsx.cib.schema" not in sys.modules

@@ -17,7 +17,6 @@ from pcsx.daemon.ports.proposals import Proposals
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.last_nodes import find_changes
 from pcsx.daemon.state.messages import OperationFinished
-from pcsx.ring.feature_levels import LAST_NODES
 from pcsx.values import Now
 
 DELAY_MS: Final = 1000
@@ -54,8 +53,7 @@ class LastNodeWriter(MemberPart):
         """Propose what has changed."""
         self._due_ms = None
         state = self._cluster_state
-        # A node of release 0.6 cannot read the entry, and would stop applying the log.
-        if not state.leading or state.config.level < LAST_NODES:
+        if not state.leading:
             return []
 
         online = {id: state.node_table.nodes[id] for id in state.members if state.is_online(id)}

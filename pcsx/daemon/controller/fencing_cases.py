@@ -34,7 +34,6 @@ from pcsx.daemon.state.sbd_readers import SbdReaders
 from pcsx.daemon.state.takeover_wait import watchdog_deadline_ms
 from pcsx.pe import GraphAction
 from pcsx.pe.transitions.run import ActionConfirmed, Fail, Postpone, TransitionRun
-from pcsx.ring.feature_levels import WATCHDOG_TIMING
 from pcsx.ring.port import Note, ViewId
 from pcsx.ring.quorum import longest_keep_ms
 from pcsx.ring.transport.frames import Boot, Reach
@@ -562,7 +561,7 @@ class FencingCases:
         # The target may have been a member again since the wait began.
         lost_ms = max(began_ms, state.lost_ms.get(case.target, 0))
         contact_ms = self._last_contact_ms(case.target)
-        if contact_ms is None or state.config.level < WATCHDOG_TIMING:
+        if contact_ms is None:
             contact_ms = lost_ms
 
         return watchdog_deadline_ms(

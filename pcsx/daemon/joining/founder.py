@@ -70,7 +70,7 @@ from pcsx.errors import Failed, Finding, PcsxError, Refused, Severity, TimedOut
 from pcsx.protocol import ClusterSetup, SetupNode
 from pcsx.ring.cipher_suites import CipherSuite
 from pcsx.ring.config import LINEAGE_BYTES, Address, RingConfig, RingNode
-from pcsx.ring.feature_levels import WATCHDOG_TIMING, first_level
+from pcsx.ring.feature_levels import first_level
 from pcsx.ring.port import Snapshot
 from pcsx.ring.transport.first_trust import RefusalCause
 from pcsx.text.released_texts import PeerError
@@ -644,9 +644,8 @@ class Founder:
                 self.me.features, (p.survey.features for p in self._peers.values() if p.survey)
             ),
             suite=suite,
+            options=((WATCHDOG_TIMEOUT, AUTOMATIC),),
         )
-        if config.level >= WATCHDOG_TIMING:
-            config = replace(config, options=((WATCHDOG_TIMEOUT, AUTOMATIC),))
 
         document = first_document(
             config.name,

@@ -33,7 +33,6 @@ from pcsx.daemon.state.reach_reports import (
     LEGACY_PREFIX,
     RESULT_PREFIX,
     ReachReports,
-    encode_legacy_result,
     encode_result,
     find_holder,
 )
@@ -52,7 +51,6 @@ from pcsx.readiness.reachability import (
     rate_silence,
     unreachable_by_node,
 )
-from pcsx.ring.feature_levels import REACH_RECORDS
 from pcsx.status.agent_health import FIELDS_PREFIX, PREFIX
 from pcsx.text.listing import listed
 from pcsx.values import Now
@@ -295,7 +293,6 @@ class ReachProbes(MemberPart):
         return tuple(port for port in probed_ports(endpoint) if port in known)
 
     def _result_attributes(self, id: str) -> dict[str, str]:
-        state = self._cluster_state
         endpoint = self._endpoints[id]
         probe = self._probes[id]
         result = ReachResult(
@@ -306,14 +303,7 @@ class ReachProbes(MemberPart):
             probe.has_reached,
             self._find_known_ports(id),
         )
-
-        has_legacy_readers = state.config.level < REACH_RECORDS and probe.holder != state.me
-        return {
-            RESULT_PREFIX + id: encode_result(result),
-            LEGACY_PREFIX + id: encode_legacy_result(result, endpoint)
-            if has_legacy_readers
-            else "",
-        }
+        return {RESULT_PREFIX + id: encode_result(result)}
 
     # --- acting on the verdict --------------------------------------------------------------------
 
@@ -348,7 +338,7 @@ class ReachProbes(MemberPart):
     def _store(self, record: ReachRecord, now: Now) -> list[Effect]:
         """Propose *record* if this node leads, and the log has another."""
         state = self._cluster_state
-        if not state.leading or state.config.level < REACH_RECORDS:
+        if not state.leading:
             return []
 
         stored = state.ledger.reach_records.get(record.address)

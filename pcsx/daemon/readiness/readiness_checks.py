@@ -36,7 +36,6 @@ from pcsx.readiness.model import StartReport
 from pcsx.readiness.prechecks import FRESH_MAX
 from pcsx.readiness.reports import FAULTS, INVALID, collect_remarks, empty_report
 from pcsx.readiness.start_checks import Activity, CheckCache
-from pcsx.ring.feature_levels import KEYED_CONFIG_DIGESTS
 from pcsx.ring.port import Note, Priority
 from pcsx.values import Now
 
@@ -119,8 +118,6 @@ class ReadinessChecks(MemberPart):
 
     def _config_key(self) -> bytes:
         """Return the key for the digests of configuration files, which is the same on all nodes."""
-        if self._cluster_state.config.level < KEYED_CONFIG_DIGESTS:
-            return b""
         return hmac.digest(self._cluster_key(), b"pcsx configuration digests", "sha256")
 
     def message_handlers(self) -> Mapping[type, MessageHandler]:

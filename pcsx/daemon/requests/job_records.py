@@ -6,7 +6,6 @@ from typing import Final
 
 from pcsx.cib.state.history_names import history_ids
 from pcsx.common.job_runs import JobRecord
-from pcsx.common.releases import SCHEDULED_JOBS
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.member.member import Member
 from pcsx.daemon.requests.context import RequestContext
@@ -33,9 +32,6 @@ def read(context: RequestContext, request: GetJobRecord, now: Now) -> list[Effec
 
 def swap(context: RequestContext, request: SwapJobRecord, now: Now) -> list[Effect]:
     """Commit a record unless another has been written since; reply with the one that is stored."""
-    # A node of an earlier release could not apply the entry.
-    if context.member.cluster_state.config.level < SCHEDULED_JOBS:
-        raise Failed("jobs need pcsx 0.7 or later on all nodes")
     _require_valid(request.record)
 
     def serve(member: Member) -> list[Effect]:

@@ -10,7 +10,7 @@ from collections.abc import Callable, Collection
 from dataclasses import replace
 from functools import partial
 
-from pcsx.cib.properties.quorum_options import WATCHDOG_TIMEOUT, quorum_findings
+from pcsx.cib.properties.quorum_options import quorum_findings
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.member.member import Member
 from pcsx.daemon.requests import witness
@@ -19,11 +19,10 @@ from pcsx.daemon.requests.newest import unchanged
 from pcsx.daemon.requests.reading import node_named
 from pcsx.daemon.state import messages
 from pcsx.daemon.status.quorum_messages import explain_quorum, predict_quorum, require_quorum
-from pcsx.errors import Failed, Finding, NoQuorum, Refused, Severity
+from pcsx.errors import Finding, NoQuorum, Refused, Severity
 from pcsx.protocol import PROFILES, QuorumExpect, QuorumInfo, QuorumUnblock, QuorumUpdate
 from pcsx.replies import QuorumReply
 from pcsx.ring.config import RingConfig
-from pcsx.ring.feature_levels import WATCHDOG_TIMING
 from pcsx.ring.log.reconfiguration import without_vote
 from pcsx.ring.port import Proposed
 from pcsx.values import Now
@@ -78,13 +77,6 @@ def _validate_options(member: Member, pairs: dict[str, str]) -> None:
     findings = list(quorum_findings(pairs, PROFILES))
     if any(finding.severity is Severity.ERROR for finding in findings):
         raise Refused(findings)
-
-    # An older node would ignore the option.
-    if pairs.get(WATCHDOG_TIMEOUT) and member.cluster_state.config.level < WATCHDOG_TIMING:
-        raise Failed(
-            "the watchdog timeout cannot be set until all nodes are running pcsx 0.7.0 or later",
-            "To see which nodes are left, run: pcsx ring status",
-        )
 
 
 def _with_options(config: RingConfig, pairs: dict[str, str]) -> RingConfig:

@@ -79,7 +79,6 @@ from pcsx.daemon.state.solo_status import SoloStatus
 from pcsx.readiness.known_faults import KnownFaults, with_known_faults
 from pcsx.readiness.reachability import unreachable_by_node
 from pcsx.ring.config import Address, RingConfig
-from pcsx.ring.feature_levels import KEPT_COPIES, WATCHDOG_PLACEMENT
 from pcsx.ring.port import PeerReach, Quorum, View
 from pcsx.ring.transport.frames import Boot, Reach, ReachReason
 from pcsx.values import NodeName
@@ -542,9 +541,6 @@ class ClusterState:
         )
 
     def _copy_attributes(self) -> dict[int, dict[str, str]]:
-        # A node of release 0.6 announces its address again only if its copy is restarted.
-        if self.config.level < KEPT_COPIES:
-            return {}
         return copy_attributes(self.node_table.nodes, self.declarations.duplicable)
 
     def _without_duplicable(self, state: NodeStateRecord, id: int) -> NodeStateRecord:
@@ -593,7 +589,7 @@ class ClusterState:
             return {}
 
         attributes = dict(state.attributes)
-        if WATCHDOG in attributes or self.config.level < WATCHDOG_PLACEMENT:
+        if WATCHDOG in attributes:
             return {}
 
         devices = devices_of(self.ledger.replica.cib)

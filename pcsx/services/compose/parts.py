@@ -12,7 +12,6 @@ from typing import Final
 
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.read import agent_of, every_parameter
-from pcsx.common.releases import COMPOSE_STACKS
 from pcsx.errors import Finding, PcsxError, Refused
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.services.compose import launchers
@@ -23,7 +22,7 @@ from pcsx.services.compose.service import COMPOSE_AGENT
 from pcsx.services.compose.stack_facts import describe_fault, inspect_stack
 from pcsx.services.recipes.part import Gathered, RecipePart
 from pcsx.services.recipes.survey import findings_of_unmet
-from pcsx.services.recipes.template import ANY_TEXT, Values, invalid_value, require_feature_level
+from pcsx.services.recipes.template import ANY_TEXT, Values, invalid_value
 from pcsx.shell.crm.lexer import quote
 from pcsx.text.listing import listed
 
@@ -59,7 +58,6 @@ class ComposeStack(RecipePart):
         _check_values(values)
         if not values["compose"]:
             return {}, []
-        require_feature_level(values, COMPOSE_STACKS, "compose")
 
         existing = _read_existing(cib, values["id"])
         params = _choose_parameters(values, existing, nodes)

@@ -11,7 +11,6 @@ from pcsx.cib.changes.equivalence import without
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import tree
 from pcsx.cib.edit.read import agent_of, every_parameter
-from pcsx.common.releases import SCHEDULED_JOBS
 from pcsx.errors import Finding, PcsxError
 from pcsx.readiness.machine import unit_stops
 from pcsx.readiness.machine.facts import MachineFacts
@@ -22,9 +21,7 @@ from pcsx.services.recipes.part import Gathered, RecipePart
 from pcsx.services.recipes.template import (
     ANY_TEXT,
     Values,
-    has_feature_level,
     invalid_value,
-    require_feature_level,
 )
 from pcsx.shell.crm.lexer import quote
 from pcsx.values import parse_bool
@@ -133,8 +130,6 @@ class JobPlacement(RecipePart):
 
 
 def _require_values_of_job(values: Values) -> None:
-    if values["schedule"]:
-        require_feature_level(values, SCHEDULED_JOBS, "schedule")
     if values["schedule"] and (values["unit"] or not values["command"]):
         text = "schedule= needs command=. To schedule a unit, write a timer and use unit=NAME.timer"
         raise invalid_value("schedule", text, HINT)
@@ -164,8 +159,6 @@ def _find_reason_for_plain_timer(
     if current_agent == JOB_AGENT and not values["requires"]:
         return ""
 
-    if not has_feature_level(values, SCHEDULED_JOBS):
-        return "some nodes are running an earlier release"
     if values["requires"]:
         return "it has requires=nothing"
     if current_agent == ("systemd", "", timer) and not is_requested:

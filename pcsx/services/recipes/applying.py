@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Final
 from pcsx.cib.document import Cib
 from pcsx.cib.editable import unseal
 from pcsx.errors import Failed, Finding, Refused, Severity
-from pcsx.protocol import RingStatus
 from pcsx.readiness.check_results import PORT_IN_USE
 from pcsx.services.recipes.coming_up import ComingUp, Replicas
 from pcsx.services.recipes.existing_servers import check_added_servers, find_existing_servers
@@ -22,7 +21,7 @@ from pcsx.services.recipes.likely_data import (
 from pcsx.services.recipes.recipe import Recipe, defined_in
 from pcsx.services.recipes.renames import check_renamed_groups
 from pcsx.services.recipes.survey import NodeSurvey
-from pcsx.services.recipes.template import FEATURE_LEVEL, Values, nodes_in
+from pcsx.services.recipes.template import Values, nodes_in
 from pcsx.shell.change.idempotence import require_update
 from pcsx.shell.core.run import Run
 from pcsx.shell.crm.workspace import Workspace
@@ -87,9 +86,6 @@ class RecipeRun:
     def _resolve_values(self) -> None:
         """Complete the values from the nodes, the configuration and any running database."""
         self._values, self._findings = self._survey.defaults(self._given)
-        if self._is_live_service:
-            level = self._run.source.call(RingStatus())["feature"]["level"]
-            self._values[FEATURE_LEVEL] = str(level)
 
         gathered, findings = self._survey.gather(self._values, self._session.base)
         self._values |= gathered

@@ -15,7 +15,6 @@ from urllib.parse import urlsplit
 
 from pcsx.cib.document import Cib
 from pcsx.cib.resources import health_checks as checks
-from pcsx.common.releases import UDP_CHECKS
 from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
@@ -24,7 +23,6 @@ from pcsx.services.recipes.template import (
     ANY_TEXT,
     Values,
     invalid_value,
-    require_feature_level,
     substitute,
 )
 from pcsx.shell.crm.lexer import quote
@@ -111,8 +109,6 @@ class ClientCheck(CheckPart):
             return {"check": ""}
 
         check = checks.from_words([target, "interval=2s"])
-        if check.kind == "udp":
-            require_feature_level(values, UDP_CHECKS, "url" if values.get("url") else "port")
         # Up to release 0.6, such a URL was stored as it is. The same values must change nothing.
         if check.kind == "https" and values["host"] and target != values.get("checked_target"):
             check = _through_address(check, values["host"])

@@ -20,8 +20,6 @@ SAFE_CHARACTERS: Final = r"\w./:,@%+\-"
 URL: Final = rf"[{SAFE_CHARACTERS}?=&~\[\]]+"
 ANY_TEXT: Final = r"(?s).*"
 """The pattern for a value that its part checks and quotes."""
-FEATURE_LEVEL: Final = "feature_level"
-"""The variable with the feature level of a running cluster."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,18 +63,6 @@ def nodes_in(values: Values) -> list[str]:
 def invalid_value(name: str, text: str, hint: str = "") -> Refused:
     """Return the error to raise for the value *name*."""
     return Refused([Finding.error("recipe-value", name, text, hint=hint)])
-
-
-def has_feature_level(values: Values, level: int) -> bool:
-    """Return whether the cluster has reached *level*. A file or a preview has every level."""
-    return int(values.get(FEATURE_LEVEL, level)) >= level
-
-
-def require_feature_level(values: Values, level: int, name: str) -> None:
-    """Refuse the value *name* unless the cluster has reached *level*."""
-    if not has_feature_level(values, level):
-        text = f"{name}={values[name]} needs pcsx 0.{level} or later on all nodes"
-        raise invalid_value(name, text, "Upgrade the other nodes first; see pcsx ring status.")
 
 
 def substitute(text: str, values: Values) -> str:

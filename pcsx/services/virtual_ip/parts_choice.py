@@ -7,12 +7,10 @@ from ipaddress import ip_address, ip_network
 from typing import Final, NamedTuple
 
 from pcsx.cib.document import Cib
-from pcsx.common.releases import MOVED_ADDRESSES
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.services.catalog import import_from_services
 from pcsx.services.recipes.template import (
     Values,
-    has_feature_level,
     invalid_value,
 )
 from pcsx.services.virtual_ip.config import parse_via
@@ -95,11 +93,6 @@ def check_via(values: Values, name: str, *, has_ip: bool) -> None:
         except ValueError as error:
             choices = ", ".join((ARP, NONE, *providers, "/path/to/command", "ocf:PROVIDER:TYPE"))
             raise invalid_value(name, str(error), f"The choices are {choices}. {GUIDE}") from None
-
-    # The message omits the value, which may contain a secret.
-    if not has_feature_level(values, MOVED_ADDRESSES):
-        text = f"this choice of {name}= needs pcsx 0.7 or later on all nodes"
-        raise invalid_value(name, text, "Upgrade the other nodes first; see pcsx ring status.")
 
 
 def format_routes(

@@ -15,14 +15,12 @@ from pcsx.cib.edit.delete import delete
 from pcsx.cib.edit.read import agents_everywhere
 from pcsx.cib.edit.tree import by_id
 from pcsx.cib.resources import readers
-from pcsx.common.releases import READABLE_REPLICAS
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.services.recipes.part import Gathered
 from pcsx.services.recipes.template import (
     ANY_TEXT,
     Values,
     invalid_value,
-    require_feature_level,
 )
 from pcsx.services.virtual_ip.parts import VirtualAddress
 from pcsx.services.virtual_ip.parts_choice import (
@@ -88,7 +86,6 @@ class ReaderAddress(VirtualAddress):
         if not (has_address or values["max_lag"]):
             return {"read_lag": ""}
 
-        require_feature_level(values, READABLE_REPLICAS, "read_ip" if own else "max_lag")
         lag = values["max_lag"] or values.get("stored_lag") or readers.LAG_DEFAULT
         if (parse_duration_ms(lag) or 0) < readers.LAG_MIN_MS:
             minimum_s = readers.LAG_MIN_MS // 1000

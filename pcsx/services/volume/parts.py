@@ -11,11 +11,10 @@ from pcsx.cib.edit import tree
 from pcsx.cib.edit.delete import delete
 from pcsx.cib.edit.read import node_names
 from pcsx.common.health import ReplicaState
-from pcsx.common.releases import VOLUMES
 from pcsx.errors import Finding, Refused
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.services.recipes.part import Gathered, RecipePart
-from pcsx.services.recipes.template import Values, filled, invalid_value, require_feature_level
+from pcsx.services.recipes.template import Values, filled, invalid_value
 from pcsx.services.volume.configured import ConfiguredVolume, find_volumes
 from pcsx.services.volume.paths import find_overlap, find_unsuitable, split_directories
 from pcsx.services.volume.service import AGENT
@@ -77,7 +76,6 @@ class MirroredData(RecipePart):
         if not directories:
             return ids, []
 
-        require_feature_level(values, VOLUMES, "data")
         if cib is not None and (errors := [*_check_others(cib, directories, existing, id)]):
             raise Refused(errors)
 

@@ -14,10 +14,9 @@ from typing import Final
 from pcsx.change.impact.planner import PlannedOperation
 from pcsx.cib.edit import nodes
 from pcsx.cib.edit.procedures import with_watchdog_test
-from pcsx.common.releases import WATCHDOG_TESTS
 from pcsx.common.watchdog_tests import TEST_DURATION, WatchdogTest, WatchdogVerdict, judge_reset
 from pcsx.errors import Failed, PcsxError
-from pcsx.protocol import CheckWatchdog, GetHardware, GetStatus, RingStatus, TestWatchdog
+from pcsx.protocol import CheckWatchdog, GetHardware, GetStatus, TestWatchdog
 from pcsx.readiness.watchdogs import STATUS_COMMAND
 from pcsx.replies import WatchdogTestReply
 from pcsx.shell.change.outage_guard import guard_operation
@@ -83,9 +82,6 @@ class WatchdogReset:
     def _check_prerequisites(self) -> int:
         """Raise an error unless the node can be tested; return its watchdog's timeout in ms."""
         run = self._run
-        if run.source.call(RingStatus())["feature"]["level"] < WATCHDOG_TESTS:
-            text = "some nodes are running a release that cannot test its watchdog"
-            raise Failed(text, "Upgrade pcsx on all nodes first.")
         if run.source.call(GetStatus())["cluster"]["me"] == self._name:
             text = f"{self._name} cannot time its own reset"
             raise Failed(text, "Run this command on another node.")

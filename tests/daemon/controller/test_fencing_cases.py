@@ -12,7 +12,6 @@ from pcsx.daemon.controller.fencing_cases import FencingCases
 from pcsx.daemon.ports.controller import CommitFact
 from pcsx.daemon.state.ledger import FencedAlone, FenceIntent
 from pcsx.daemon.state.node_states import WATCHDOG
-from pcsx.ring.feature_levels import WATCHDOG_TIMING
 from pcsx.ring.quorum import keep_ms
 from tests.bench.takeover import LOST, Dc
 
@@ -53,13 +52,12 @@ def test_node_counts_as_fenced_only_once_its_watchdog_must_have_fired(timeout: s
 class WatchdogCase:
     """A case that waits for a watchdog of 5 s. Times count from the beginning of the wait."""
 
-    def __init__(self, contact_ms: int, *, level: int = WATCHDOG_TIMING) -> None:
+    def __init__(self, contact_ms: int) -> None:
         dc = Dc(1)
         self.began = replace(dc.now, ms=1_000_000)
         self.contact_ms = contact_ms
 
         self.state = state = dc.cluster_state
-        state.config = replace(state.config, level=level)
         options = {"stonith-enabled": "true", "stonith-watchdog-timeout": "-1"}
         state.ledger.replica = Replica(set_properties(state.ledger.replica.cib, options))
         state.node_table.nodes[LOST].attributes[WATCHDOG] = "5000:quorum"
@@ -84,10 +82,6 @@ def test_wait_for_a_watchdog_counts_from_the_last_contact():
 
 def test_wait_for_a_watchdog_is_never_shorter_than_twice_its_timeout():
     WatchdogCase(contact_ms=-60_000).assert_done_at(10_100)
-
-
-def test_wait_for_a_watchdog_counts_from_its_beginning_while_releases_are_mixed():
-    WatchdogCase(contact_ms=-3000, level=WATCHDOG_TIMING - 1).assert_done_at(16_160)
 
 
 def test_contact_during_the_wait_for_a_watchdog_prolongs_it():

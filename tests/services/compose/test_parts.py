@@ -118,7 +118,6 @@ def test_all_data_is_taken_from_the_node_that_has_it():
         ((SHOP,), {"files": {"/srv/shop/compose.override.yml": ""}}, "compose.override.yml"),
         ((SHOP,), {"files": {"/srv/shop/.env": "COMPOSE_FILE=compose.yaml:a.yml"}}, "shop/a.yml"),
         ((SHOP,), {"user": "shop"}, "cannot be combined"),
-        ((SHOP,), {"feature_level": "6"}, "0.7"),
     ],
 )
 def test_unsafe_stack_is_refused(inspections, given, expected):

@@ -8,7 +8,7 @@ import pytest
 
 from pcsx.cib.edit import nodes, read
 from pcsx.errors import Failed, Refused
-from pcsx.protocol import GetStatus, ProbeDevices, RingStatus
+from pcsx.protocol import GetStatus, ProbeDevices
 from pcsx.services.hetzner.commands import device, membership
 from pcsx.services.hetzner.commands.device import HetznerCredentials
 from pcsx.shell.core.run import Run
@@ -19,7 +19,7 @@ from tests.services.hetzner.cloud_support import EMPTY_CIB
 class ClusterRun(Run):
     """A run on n1, whose cluster has the nodes and *addresses*, and commits without a review."""
 
-    def __init__(self, level=7, **addresses):
+    def __init__(self, **addresses):
         super().__init__([])
         self.stored = EMPTY_CIB
         members = []
@@ -29,7 +29,6 @@ class ClusterRun(Run):
 
         replies = {
             GetStatus: {"cluster": {"me": "n1"}, "nodes": members},
-            RingStatus: {"feature": {"level": level}},
             ProbeDevices: {"asked": []},
         }
         self._replies = SimpleNamespace(call=lambda request, **_: replies[type(request)])
@@ -74,11 +73,6 @@ def test_project_with_the_same_private_addresses_is_refused(cloud):
 def test_node_outside_the_project_is_refused(cloud):
     with pytest.raises(Refused, match="address of n2"):
         enable(ClusterRun(n2="192.0.2.2"), cloud)
-
-
-def test_cluster_with_an_older_release_is_refused(cloud):
-    with pytest.raises(Failed, match=r"needs pcsx 0\.7\.0"):
-        enable(ClusterRun(level=6), cloud)
 
 
 def test_read_only_token_replaces_nothing(cloud):

@@ -7,7 +7,6 @@ import shlex
 import pytest
 
 from pcsx.cib.edit.read import agent_of, every_parameter
-from pcsx.errors import Refused
 from pcsx.services.app.recipe import RECIPE
 from pcsx.services.job.config import Job, first_command_of
 from pcsx.services.job.parts import ScheduledJob
@@ -98,16 +97,6 @@ def test_timer_of_an_earlier_release_is_converted_only_on_request(shell: Shell):
     shell.must(f"{recipe} drain_timeout=5min", recipe)
     assert agent_of(shell.cib, "backup-server") == JOB_AGENT
     assert job_of(shell).timer == "backup.timer"
-
-
-def test_cluster_with_an_earlier_release_refuses_a_schedule_and_keeps_a_timer_plain():
-    names = ("unit", "schedule", "timezone", "drain_timeout", "with", "requires")
-    values = dict.fromkeys(names, "") | {"id": "a", "feature_level": "6"}
-    variables, (warning,) = ScheduledJob().gather(values | {"unit": "a.timer"}, None, [])
-    assert not variables and "earlier release" in warning.text
-
-    with pytest.raises(Refused, match=r"needs pcsx 0\.7"):
-        ScheduledJob().derive(values | {"schedule": "daily", "is_job": "true"})
 
 
 @pytest.mark.parametrize(("command", "hints"), [("root certbot renew", 1), ("docker ps", 0)])

@@ -10,7 +10,6 @@ from pcsx.errors import Failed, Refused
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.services.recipes.catalog import RECIPES
 from pcsx.services.recipes.survey import NodeSurvey
-from pcsx.services.recipes.template import FEATURE_LEVEL
 from pcsx.shell.crm import read
 from tests.services.recipes.recipes_support import machine
 from tests.shell.support import Shell
@@ -33,9 +32,8 @@ DATABASE = "recipe run postgresql x first= --idempotent --force"
 
 def render(name: str, **given: str) -> str:
     recipe = RECIPES[name]
-    level = {FEATURE_LEVEL: given.pop("level", "7")}
     required = dict(pair.split("=") for pair in REQUIRED[name].split())
-    values = recipe.with_defaults({"id": "x"} | required | given) | level
+    values = recipe.with_defaults({"id": "x"} | required | given)
     for address in recipe.addresses:
         values |= address.gather(values, None, [machine("a", {})])[0]
     if name == "app":
@@ -88,7 +86,6 @@ def test_several_addresses_each_get_a_route():
         ("web", {"via": "ocf:heartbeat:awsvip secret"}, "NAME=VALUE"),
         ("web", {"via": "/bin/a\nprimitive b Dummy"}, "control character"),
         ("web", {"via": "/bin/a", "via_token": "a\nb"}, "control character"),
-        ("web", {"via": "/bin/a", "level": "6"}, "needs pcsx 0.7"),
         ("web", {"ip": "192.0.2.9", "via_token": "a"}, "needs a command"),
         ("web", {"ip": "2001:db8::9,2001:DB8:0::9"}, "more than once"),
         ("nfs", {"ip": "192.0.2.9,192.0.2.8"}, "only one"),
@@ -96,7 +93,6 @@ def test_several_addresses_each_get_a_route():
         ("redis", {"read_ip": "192.0.2.8", "via": "/bin/dns db"}, "read_via= of its own"),
         ("redis", {"read_ip": "192.0.2.8", "agent": "heartbeat"}, "need agent=pcsx"),
         ("postgresql", {"max_lag": "1s"}, "at least 5s"),
-        ("postgresql", {"read_ip": "192.0.2.8", "level": "6"}, "needs pcsx 0.7"),
     ],
 )
 def test_bad_choice_is_refused(name, given, message):
@@ -168,6 +164,6 @@ def test_routed_address_goes_on_loopback_while_a_node_is_offline():
 
     recipe = RECIPES["web"]
     given = {"id": "x", "ip": "203.0.113.9", "via": "/bin/move"}
-    values = recipe.with_defaults(given) | {FEATURE_LEVEL: "7"}
+    values = recipe.with_defaults(given)
     nodes = [machine("a", {}), MachineFacts("b", ask)]
     assert recipe.addresses[0].gather(values, None, nodes)[0]["nic of x-ip"] == "lo"

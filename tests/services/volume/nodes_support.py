@@ -9,7 +9,7 @@ import pytest
 
 from pcsx.cib.edit.properties import set_properties
 from pcsx.errors import Failed
-from pcsx.protocol import QuorumInfo, RingStatus
+from pcsx.protocol import QuorumInfo
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.services.app import config
 from pcsx.services.volume import settings
@@ -104,14 +104,11 @@ class Machine:
 
 
 class Pair(TwoNodes):
-    """Two nodes of this release."""
+    """Two nodes, by default with a witness."""
 
-    level = 7
     has_witness = True
 
     def call(self, request, timeout_s=None):
-        if isinstance(request, RingStatus):
-            return {"feature": {"level": self.level}}
         if isinstance(request, QuorumInfo) and not self.has_witness:
             return {"witness": None}
         return super().call(request, timeout_s)

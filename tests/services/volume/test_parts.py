@@ -107,11 +107,6 @@ def test_data_must_fit(site):
     assert "the data needs 1G" in site.refused(f"{RECIPE} size=1G")
 
 
-def test_all_nodes_need_this_release(site):
-    site.cluster.level = 6
-    assert "pcsx 0.7" in site.refused(f"{RECIPE} --force")
-
-
 def test_directory_of_another_volume_is_refused(site):
     site.must(RECIPE)
     assert "shop-data" in site.refused(f"recipe app blog command=/opt/blog data={DIRECTORY}/blog")

@@ -11,7 +11,6 @@ from collections.abc import Callable
 
 from pcsx.cib.edit.procedures import FAILED, RUNNING, TURN
 from pcsx.common import problem_kinds as kinds
-from pcsx.common.releases import SCHEDULED_JOBS
 from pcsx.daemon import events
 from pcsx.protocol import ClusterForceNew, SearchCopies, SwapJobRecord, TicketSet
 from pcsx.services.job.rules import JobRules, JobSchedule
@@ -468,8 +467,6 @@ def dispensable_local_data(site):
 def job_after_a_failover(site):
     job = '<primitive id="backup" class="ocf" provider="pcsx" type="job"/>'
     cluster = site.start(resources=SERVICE + POWER + job)
-    state = site.home.member.cluster_state
-    cluster.until(lambda: state.config.level >= SCHEDULED_JOBS, 60_000)
 
     def rules_at(now_s: int) -> JobRules:
         return JobRules("n1", now_s, JobSchedule(["x"]), lambda _, after_s, _count: [after_s + 5])

@@ -222,18 +222,17 @@ def test_crash_of_the_daemon_is_not_taken_for_a_reset(typed):
         ("", "n1", "on another node"),
         ("", "n9", "n9"),
         ("n2 is off", "n3", "no quorum"),
-        ("mixed", "n3", "Upgrade"),
         ("resource ban db n1;resource ban db n2", "n3", "db"),
         ("resource unmanage db", "n3", "db"),
         ("stonith watchdog disable", "n3", "has not armed"),
     ],
 )
 def test_no_node_is_reset_if_that_would_do_harm(typed, obstacle, line, message):
-    cluster = start_cluster(reboots_after_ms=None, is_mixed=obstacle == "mixed")
+    cluster = start_cluster(reboots_after_ms=None)
     if obstacle == "n2 is off":
         cluster.power_off(2)
         cluster.run(30_000)
-    elif obstacle not in ("", "mixed"):
+    elif obstacle:
         for command in obstacle.split(";"):
             assert typed(cluster, 1, command).status == 0
         cluster.run(1000)

@@ -6,7 +6,7 @@ import pytest
 
 from pcsx.daemon.controller import fencing_cases
 from pcsx.protocol import GetStatus, QuorumUpdate
-from tests.sim.cluster import PREVIOUS, Cluster
+from tests.sim.cluster import Cluster
 from tests.sim.judge import Violation
 
 SERVICE = '<primitive id="db" class="ocf" provider="pcsx" type="dummy"/>'
@@ -17,16 +17,12 @@ WAIT_MS = 16_160
 """From the last contact: 6 s of quorum, twice the timeout of 5 s, and 1 %."""
 
 
-def start(
-    count: int = 3, *, properties=FENCED, options=AUTOMATIC, old_nodes=(), seed: int = 1
-) -> Cluster:
+def start(count: int = 3, *, properties=FENCED, options=AUTOMATIC, seed: int = 1) -> Cluster:
     """Return an idle cluster that runs `db`. Its nodes' own watchdog timeout is 10 s."""
     cluster = Cluster(
         seed, count, resources=SERVICE, properties=properties, options=options, watchdog_ms=10_000
     )
     cluster.judge.exclusive = {"db"}
-    for id in old_nodes:
-        cluster.machines[id].features = PREVIOUS
 
     cluster.boot()
     cluster.until(cluster.at_rest, 40_000)
@@ -165,18 +161,6 @@ def test_node_behind_a_one_way_link_is_reset_before_the_takeover(on_leader, is_d
     await_takeover(cluster, lost)
 
     assert powered_off(cluster) == [lost]
-
-
-def test_cluster_with_a_node_of_the_previous_release_waits_as_that_release_does():
-    cluster = start(options=(), old_nodes=(3,))
-    assert update(cluster, watchdog_timeout="auto").ok is None
-    assert announced_timeouts(cluster) == {(10_000, True)}
-
-    lost = place_service(cluster, on_leader=False)
-    cluster.power_off(lost)
-
-    detection_ms = 3000
-    assert await_takeover(cluster, lost) >= detection_ms + 26_260 - 250
 
 
 # --- the timeout ----------------------------------------------------------------------------------

@@ -6,9 +6,7 @@ import pytest
 
 from pcsx.daemon.state.ledger import Ledger
 from pcsx.shell.procedures import drill
-from tests.sim.cluster import PREVIOUS
 from tests.sim.outages import restart_all
-from tests.sim.planning import POWER
 from tests.sim.reachability import GROUP, Network, site
 
 slow = pytest.mark.slow
@@ -173,18 +171,6 @@ def test_node_that_only_votes_may_be_unable_to_connect(monkeypatch, typed):
     cluster.run(45_000)
     reach = cluster.facts(int(home[1]))["reachability"]["vip"]
     assert (reach["state"], reach["was_reached"], reach["failed_on"]) == ("unprobed", True, [])
-
-
-def test_evidence_stays_out_of_a_log_that_an_older_release_reads(typed):
-    cluster = Network(1, 2, resources=GROUP + POWER)
-    cluster.machines[2].features = PREVIOUS
-    cluster.boot()
-    cluster.reserve()
-    cluster.run(3000)
-    cluster.unrouted = frozenset({"n1", "n2"})
-    cluster.run(20_000)
-    assert typed(cluster, 1, "status --check").out.startswith("CRITICAL")
-    assert not cluster.members()[0].node.member.cluster_state.ledger.reach_records
 
 
 def test_drill_refuses_a_service_that_was_never_reached(monkeypatch, typed):

@@ -7,7 +7,7 @@ import pytest
 from pcsx.agents.types import Exit
 from pcsx.protocol import ClusterJoin, ClusterToken, GetState, NodeRemove
 from tests.sim.agents import FAILED, AgentCall, AgentModel
-from tests.sim.cluster import PREVIOUS, Cluster
+from tests.sim.cluster import Cluster
 from tests.sim.configurations import DB, POWER
 from tests.sim.outages import answer_to, problems_on
 
@@ -26,13 +26,11 @@ class FailingCleanup(AgentModel):
         return FAILED
 
 
-def serving(operations: str = "", features=None) -> Cluster:
+def serving(operations: str = "") -> Cluster:
     """Return a cluster in which n3 runs `db`."""
     db = DB.replace("</primitive>", f"<operations>{operations}</operations></primitive>")
     home = '<rsc_location id="home" rsc="db" node="n3" score="5"/>'
     cluster = Cluster(1, 3, resources=db + POWER, constraints=home)
-    for machine in cluster.machines.values():
-        machine.features = features or machine.features
     cluster.judge.exclusive = {"db"}
     cluster.boot()
     cluster.until(cluster.at_rest, 20_000)
@@ -147,13 +145,6 @@ def test_node_that_is_lost_during_its_removal_is_not_confirmed():
     assert "ok" in answer_to(cluster, 1, NodeRemove("n3", force=True, was_online=True))
     cluster.run(5000)
     assert cluster.active("db") == ["n3"] and advice(cluster) == [f"pcsx {CONFIRM}"]
-
-
-@slow
-def test_forced_removal_promises_no_hold_while_an_older_release_may_become_the_dc(must):
-    cluster = serving(features=PREVIOUS)
-    must(cluster, "node maintenance n3")
-    assert "can run twice" in must(cluster, "cluster node remove n3 --force --dry-run")
 
 
 @slow

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 
-from pcsx.common.releases import SCHEDULED_JOBS
 from pcsx.daemon.state.ledger import Ledger
 from pcsx.protocol import GetJobRecord, SwapJobRecord
 from pcsx.services.job.rules import JobRules, JobSchedule
@@ -21,15 +20,14 @@ def ask(cluster, node: int, request) -> dict:
     return call.replies[0]
 
 
-def started_at_new_level():
+def start_cluster():
     cluster = started()
-    states = [machine.node.member.cluster_state for machine in cluster.members()]
-    cluster.until(lambda: all(state.config.level >= SCHEDULED_JOBS for state in states), 60_000)
+    cluster.until(cluster.at_rest, 60_000)
     return cluster
 
 
 def test_second_writer_of_a_revision_gets_the_record_of_the_first():
-    cluster = started_at_new_level()
+    cluster = start_cluster()
     ledger = cluster.members()[0].node.member.ledger
     version = ledger.replica.cib.version
 
@@ -43,7 +41,7 @@ def test_second_writer_of_a_revision_gets_the_record_of_the_first():
 
 
 def test_invalid_record_and_unknown_resource_are_refused():
-    cluster = started_at_new_level()
+    cluster = start_cluster()
     valid = json.dumps(record_of("n1"))
     for resource, text in (
         ("web", "{}"),

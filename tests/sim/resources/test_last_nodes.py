@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.daemon.changes import last_node_writer
 from pcsx.daemon.state.ledger import Ledger
 from tests.sim.cluster import Cluster
 from tests.sim.planning import POWER
@@ -83,8 +82,3 @@ def test_running_cluster_places_a_stopped_service_as_before(typed):
     assert not typed(cluster, 1, "resource delete shop --force").status
     cluster.run(3000)
     assert ledger_of(cluster).last_nodes == {}
-
-
-def test_nothing_is_recorded_while_a_node_may_run_an_earlier_release(typed, monkeypatch):
-    monkeypatch.setattr(last_node_writer, "LAST_NODES", 8)
-    assert ledger_of(running_on_n3(typed)).last_nodes == {}

@@ -6,7 +6,7 @@ import pytest
 
 from pcsx.daemon import events
 from tests.sim.agents import AgentCall, AgentModel
-from tests.sim.cluster import NEW, PREVIOUS, Cluster
+from tests.sim.cluster import Cluster
 from tests.sim.configurations import BALANCER, DB, POWER, set_meta
 from tests.sim.outages import UNFENCED, problems_on, restart_all, started
 from tests.sim.planning import Planning
@@ -33,16 +33,12 @@ class Calls(AgentModel):
         return [line for line in self.lines if line.endswith(("start", "stop", "announce"))]
 
 
-def serving(
-    count: int = 2, resources: str = WEBSITE, constraints: str = "", features=NEW
-) -> Cluster:
+def serving(count: int = 2, resources: str = WEBSITE, constraints: str = "") -> Cluster:
     """Return a cluster without fencing in which n1 runs the group."""
     home = '<rsc_location id="home" rsc="balancer" node="n1" score="1"/>'
     cluster = Cluster(
         1, count, resources=resources, constraints=home + constraints, properties=UNFENCED
     )
-    for machine in cluster.machines.values():
-        machine.features = features
     cluster.judge.exclusive = {"db"}
     cluster.boot()
     cluster.until(cluster.at_rest, 40_000)
@@ -203,13 +199,6 @@ def test_cluster_check_names_what_can_run_twice_despite_fencing(
     said = typed(cluster, 1, "cluster check").err
     named = [id for id in ("front", "proxy", "db") if f"{id} has requires=nothing" in said]
     assert named == (["front", "proxy"] if is_named else []), said
-
-
-@pytest.mark.slow
-def test_copies_are_restarted_while_a_node_could_not_announce_its_address():
-    cluster = serving(features=PREVIOUS)
-    split(cluster, 2)
-    assert {"n1 front stop", "n2 front stop"} <= set(reunite(cluster).lines)
 
 
 @pytest.mark.slow

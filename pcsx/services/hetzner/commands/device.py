@@ -15,9 +15,8 @@ from pcsx.cib.edit import read, resources
 from pcsx.cib.edit.properties import set_properties
 from pcsx.cib.properties.cluster_options import cluster_options
 from pcsx.common.lean import dataclass
-from pcsx.common.releases import HETZNER_CLOUD
 from pcsx.errors import Failed, Finding, PcsxError
-from pcsx.protocol import GetStatus, ProbeDevices, RingStatus
+from pcsx.protocol import GetStatus, ProbeDevices
 from pcsx.services.hetzner.agent.api import HetznerApi, HetznerError, TokenRejected
 from pcsx.services.hetzner.agent.identity import LocalMachine, match_servers
 from pcsx.services.hetzner.agent.project import CloudServer, HetznerProject
@@ -127,9 +126,6 @@ def survey_project(credentials: HetznerCredentials) -> tuple[CloudServer, list[C
 
 def configure(run: Run, credentials: HetznerCredentials) -> None:
     """Store *credentials* and the server of each node in the device, and test it."""
-    if run.source.call(RingStatus())["feature"]["level"] < HETZNER_CLOUD:
-        raise Failed("Hetzner Cloud needs pcsx 0.7.0 on all nodes", "Finish the upgrade first.")
-
     status = run.source.call(GetStatus())
     own, servers = survey_project(credentials)
     server_ids = _find_server_ids(run, status, own, servers)

@@ -10,7 +10,6 @@ from datetime import UTC, datetime
 from pcsx.change.intent import Intent
 from pcsx.cib.document import Cib
 from pcsx.client import Client
-from pcsx.common.releases import CLAIMS_OF_REMOVED_NODES
 from pcsx.errors import (
     Failed,
     Finding,
@@ -24,7 +23,6 @@ from pcsx.protocol import (
     NodeRemove,
     QuorumInfo,
     QuorumUpdate,
-    RingStatus,
 )
 from pcsx.shell.base.called import is_called
 from pcsx.shell.change.outage_guard import guard_departure
@@ -74,7 +72,7 @@ def remove(run: Run, words: list[str]) -> None:
         with one_disruption_at_a_time(run):
             _retire(run, client, client.call(GetStatus()), name)
     elif run.force and not node["clean"]:
-        _warn_about_offline_node(run, client, status, node)
+        _warn_about_offline_node(run, status, node)
 
     if not run.acts(f"remove {name} from the cluster and rotate the cluster key"):
         return
@@ -103,7 +101,7 @@ def _retire(run: Run, client: Client, status: StatusReply, name: str) -> None:
             )
         raise Refused([Finding.error("quorum-lost", name, text, hint=hint)])
 
-    leftovers = _review_leftovers(run, client, status, name)
+    leftovers = _review_leftovers(run, status, name)
 
     # Without the node, the simulation would move what it leaves running.
     guard_departure(run, [name], is_removed=not leftovers)
@@ -118,7 +116,7 @@ def _retire(run: Run, client: Client, status: StatusReply, name: str) -> None:
         with interruptible(), leaving(run, [name], wait_s, verifies=not is_called("pcs", "crm")):
             # Maintenance may have begun during the drain, or the last watchdog may have failed.
             if not leftovers:
-                _review_leftovers(run, client, client.call(GetStatus()), name)
+                _review_leftovers(run, client.call(GetStatus()), name)
 
             # Remove its vote first, so that the remaining nodes keep quorum when it stops.
             if votes:
@@ -132,7 +130,7 @@ def _retire(run: Run, client: Client, status: StatusReply, name: str) -> None:
         raise
 
 
-def _review_leftovers(run: Run, client: Client, status: StatusReply, name: str) -> list[str]:
+def _review_leftovers(run: Run, status: StatusReply, name: str) -> list[str]:
     """Return the services that the node *name* would leave running. Without --force, refuse."""
     from pcsx.cib.resources.left_alone import instances_of, left_alone, nodes_left_alone
     from pcsx.pe.actions.fencing_orders import describe_missing_fencing
@@ -159,35 +157,32 @@ def _review_leftovers(run: Run, client: Client, status: StatusReply, name: str) 
     if leftovers:
         text = f"{name} cannot stop {', '.join(leftovers)}, {reason}"
         run.judge([Finding.error("left-running", name, text, hint=hint, force="left-running")])
-        run.judge(_describe_leftovers(client, cib, name, leftovers))
+        run.judge(_describe_leftovers(cib, name, leftovers))
     return leftovers
 
 
-def _warn_about_offline_node(
-    run: Run, client: Client, status: StatusReply, node: DaemonNode
-) -> None:
+def _warn_about_offline_node(run: Run, status: StatusReply, node: DaemonNode) -> None:
     """Warn about the forced removal of an offline *node* that is not known to be off."""
     from pcsx.shell.output.running import running_on
 
     name = node["name"]
     cib = Cib.from_bytes(status["cib"].encode())
     if node.get("why") == "left" and (running := running_on(cib, name)):
-        run.judge(_describe_leftovers(client, cib, name, running))
+        run.judge(_describe_leftovers(cib, name, running))
         return
 
     text = f"--force confirms that {name} is powered off. If it is not, its services will run twice"
     run.judge([Finding.warning("runs-twice", name, text)])
 
 
-def _describe_leftovers(client: Client, cib: Cib, name: str, ids: list[str]) -> Iterator[Finding]:
+def _describe_leftovers(cib: Cib, name: str, ids: list[str]) -> Iterator[Finding]:
     """Yield what becomes of the services *ids*, which keep running on the removed node *name*."""
     from pcsx.cib.resources.exclusive import exclusive_resources
 
     exclusive = exclusive_resources(cib)
-    keeps_claims = client.call(RingStatus())["feature"]["level"] >= CLAIMS_OF_REMOVED_NODES
     for id in ids:
         is_exclusive = exclusive.must_run_once(id, promoted=False)
-        if keeps_claims and (is_exclusive or exclusive.must_run_once(id, promoted=True)):
+        if is_exclusive or exclusive.must_run_once(id, promoted=True):
             action = "started" if is_exclusive else "promoted"
             text = (
                 f"{id} will keep running on {name}, and will not be {action} elsewhere until you "

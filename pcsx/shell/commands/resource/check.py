@@ -9,9 +9,7 @@ from typing import Final
 from pcsx.change.intent import Intent
 from pcsx.cib.edit import checks, read
 from pcsx.cib.resources.health_checks import PREFIX, Check, ConfiguredCheck, configured, from_words
-from pcsx.common.releases import UDP_CHECKS
 from pcsx.errors import Failed, Finding, Refused
-from pcsx.protocol import RingStatus
 from pcsx.services.catalog import GUEST_AGENTS
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
@@ -97,7 +95,6 @@ def add(run: Run, words: list[str]) -> None:
     if existing is not None and existing.check != check:
         _require_update(run, existing, check)
 
-    _require_support(run, check)
     is_new = run.change(lambda cib: checks.add(cib, id, check))
     added = checks.twin_of(run.cib(), id, check)
     assert added is not None
@@ -118,15 +115,6 @@ def _parse_check(run: Run, words: list[str]) -> Check:
     if command_length and command_start > 0:
         return from_words([*words[1:command_start], "--", *words[command_start:]])
     return from_words(words[1:])
-
-
-def _require_support(run: Run, check: Check) -> None:
-    """Raise if some nodes would ignore *check*, and so never notice a failure."""
-    if check.kind != "udp" or not run.is_live:
-        return
-    if run.source.call(RingStatus())["feature"]["level"] < UDP_CHECKS:
-        text = "some nodes are running a release that has no UDP health checks"
-        raise Failed(text, "Upgrade pcsx on all nodes first.")
 
 
 def _require_update(run: Run, existing: ConfiguredCheck, check: Check) -> None:
