@@ -427,7 +427,5 @@ def from_json(value: ErrorJson) -> PcsxError:
     if "findings" in facts:
         facts["findings"] = [Finding.from_json(item) for item in facts["findings"]]
     if error_class is Failed:
-        from pcsx.text.released_texts import failure_cause  # slow to load and rarely needed
-
-        facts["cause"] = value.get("cause") or failure_cause(value.get("message", ""))
+        facts["cause"] = value.get("cause") or ""
     return error_class(**facts)

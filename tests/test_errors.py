@@ -23,22 +23,6 @@ def test_cause_is_no_fact_because_released_clients_know_only_two():
     assert "cause" not in Failed("reason").to_json()
 
 
-@pytest.mark.parametrize(
-    ("message", "cause"),
-    [
-        ("unknown request 'story'", "unknown-request"),
-        ("not changed: nothing had to change", "nothing-to-change"),
-        ("no change is waiting for confirmation", "nothing-to-confirm"),
-        ("change 7 is not waiting for confirmation", "nothing-to-confirm"),
-        ("ocf:pcsx:facts cannot be run on n1: it is not installed", "agent-unavailable"),
-        ("not changed: this node is not the leader", ""),
-    ],
-)
-def test_failure_of_a_released_daemon_gets_its_cause_from_the_message(message: str, cause: str):
-    received = from_json(Failed(message).to_json())
-    assert isinstance(received, Failed) and (str(received), received.cause) == (message, cause)
-
-
 def test_each_released_message_belongs_to_a_cause():
     assert set(FAILURES) <= set(FailureCause)
 

@@ -157,11 +157,11 @@ class CheckStarts:
     is_awaited: bool
     """Whether a client is waiting. If so, the child runs at normal priority."""
     activity: Activity
+    config_key: bytes = field(repr=False)
+    """The key for the digests of configuration files."""
     resources: tuple[str, ...] = ()
     read_committed: Callable[[], Cib] | None = None
     """Set with *resources* if *read* returns a CIB not yet committed (`readiness.prechecks`)."""
-    config_key: bytes = field(default=b"", repr=False)
-    """The key for the digests of configuration files; empty below feature level 7."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -24,7 +24,6 @@ from pcsx.readiness.machine.service_checks import StartCommand
 from pcsx.readiness.reports import EXCUSED, FAILED, FATAL, FAULTS, INVALID, LATE, RISKS, UNCHECKED
 from pcsx.readiness.start_checks import TIMEOUT_MS, Activity, CheckRemark, StartCheck
 from pcsx.services.model import UNAVAILABLE, UNPROVABLE
-from pcsx.text.released_texts import RISK_FIX
 
 _UNIMPLEMENTED: Final = 3
 _PROGRAM_PARAMETER: Final = re.compile(r"bin|exec|prog|script|daemon|httpd|cmd|command")
@@ -102,7 +101,7 @@ def classify_unmet(unmet: Unmet, excuses: ExcuseFinder) -> CheckRemark:
     if not unmet.is_risk:
         return CheckRemark(FAULTS, unmet.text, FATAL if unmet.is_fatal else FAILED)
     if unmet.fix:
-        return CheckRemark(RISKS, unmet.text + RISK_FIX.wording() + unmet.fix, need=unmet.text)
+        return CheckRemark(RISKS, f"{unmet.text}. Run there: {unmet.fix}", need=unmet.text)
     return CheckRemark(RISKS, unmet.text)
 
 

@@ -67,7 +67,7 @@ def _findings(report: StartReport, id: str) -> tuple[str, ...] | None:
     Some are faults only in comparison with another node, which may be the one that is lost.
     """
     kinds = [kind for kind in KINDS if id in report[kind]]
-    missing = [file for file, checksum in report["files"].get(id, {}).items() if not checksum]
+    missing = [file for file, exists in report["files"].get(id, {}).items() if not exists]
     return (*kinds, *missing) if kinds or missing or id in report["validated"] else None
 
 

@@ -145,10 +145,7 @@ class StartReport(TypedDict):
     validated: list[str]
     """The resources whose agent has passed `validate-all`."""
     files: dict[str, dict[str, str]]
-    """Whether each file in a parameter exists, by `PARAMETER=PATH`; empty if it does not.
-
-    Below feature level 7, a configuration file has its checksum here.
-    """
+    """Whether each file in a parameter exists, by `PARAMETER=PATH`; empty if it does not."""
     setups: dict[str, ServiceSetup]
     tested: dict[str, int]
     """When the resource last ran successfully on the node."""
@@ -157,7 +154,7 @@ class StartReport(TypedDict):
     used: NotRequired[dict[str, UsedPaths]]
     """Since 0.5."""
     configs: NotRequired[dict[str, ConfigDigests]]
-    """Since feature level 7."""
+    """Since 0.7."""
     disconnected: NotRequired[dict[str, str]]
     """The interface of each virtual IP that is running on the node without a carrier; since 0.5."""
     everywhere: NotRequired[list[str]]

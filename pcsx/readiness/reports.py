@@ -31,7 +31,7 @@ FAILED: Final = "failed"
 FATAL: Final = "fatal"
 """The severities of a failure. After a `FATAL` start, the scheduler tries no other node."""
 EXISTS: Final = "exists"
-"""The entry in a report's `files` for a file that exists, and has no checksum there."""
+"""The entry in a report's `files` for a file that exists."""
 _DISPLAY_ORDER: Final = (FAULTS, RISKS, LATE, UNCHECKED, INVALID)
 
 
@@ -131,34 +131,30 @@ def absent_files(reports: Mapping[str, StartReport]) -> list[tuple[str, str]]:
     """Return (resource, `PARAMETER=PATH`) for each file that exists on no node."""
     return [
         key
-        for key, checksum_by_node in _file_checksums(reports).items()
-        if not any(checksum_by_node.values())
+        for key, exists_by_node in _file_existence(reports).items()
+        if not any(exists_by_node.values())
     ]
 
 
-def _file_checksums(reports: Mapping[str, StartReport]) -> dict[tuple[str, str], dict[str, str]]:
-    """Return the checksum on each node, by resource and file."""
-    checksums: dict[tuple[str, str], dict[str, str]] = {}
+def _file_existence(reports: Mapping[str, StartReport]) -> dict[tuple[str, str], dict[str, bool]]:
+    """Return whether each node has the file, by resource and file."""
+    existence: dict[tuple[str, str], dict[str, bool]] = {}
     for node, report in sorted(reports.items()):
         for resource, files in report["files"].items():
-            for file, checksum in files.items():
-                checksums.setdefault((resource, file), {})[node] = checksum
-    return checksums
+            for file, entry in files.items():
+                existence.setdefault((resource, file), {})[node] = bool(entry)
+    return existence
 
 
 def _compare_files(
     reports: Mapping[str, StartReport],
 ) -> Iterator[tuple[tuple[RemarkKind, str, str], str]]:
-    """Yield ((kind, resource, node), reason) for each file that is not the same on all nodes.
+    """Yield ((kind, resource, node), reason) for each file that only some nodes have.
 
     A file that is missing everywhere is not reported, because the agent may not need it.
     """
-    for (resource, file), checksum_by_node in _file_checksums(reports).items():
-        present = {node: checksum for node, checksum in checksum_by_node.items() if checksum}
+    for (resource, file), exists_by_node in _file_existence(reports).items():
+        present = {node for node, exists in exists_by_node.items() if exists}
         if present:
-            for node in checksum_by_node.keys() - present.keys():
+            for node in exists_by_node.keys() - present:
                 yield (FAULTS, resource, node), f"the file {file} does not exist"
-        # The nodes stop reporting checksums here one by one, once feature level 7 is active.
-        if len(set(present.values()) - {EXISTS}) > 1:
-            for node in present:
-                yield (RISKS, resource, node), f"the file {file} differs between these nodes"

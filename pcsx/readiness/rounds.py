@@ -176,13 +176,13 @@ class _Round:
         return paths
 
     def _record_details(self, id: str, examination: Examination, paths: UsedPaths) -> None:
-        """Record what is compared between nodes (paths, setup, checksums), and the ports."""
+        """Record what is compared between nodes (paths, setup, files), and the ports."""
         if paths["disks"] or paths["files"] or "missing" in paths:
             self._used_paths[id] = paths
         if examination.setup:
             self._report["setups"][id] = examination.setup
-        if examination.checksums:
-            self._report["files"][id] = dict(examination.checksums)
+        if examination.existence:
+            self._report["files"][id] = dict(examination.existence)
         self._listeners[id] = examination.listeners
         self._optional_ports[id] = examination.optional_ports
 

@@ -164,8 +164,8 @@ class Examination(NamedTuple):
     results: tuple[CheckRemark, ...]
     files: tuple[str, ...]
     stamp: str
-    checksums: Pairs
-    """The checksums of the files in its parameters, for `files` in the node's report."""
+    existence: Pairs
+    """Whether the files in its parameters exist, for `files` in the node's report."""
     listeners: tuple[tuple[str, int], ...]
     is_validated: bool
     """Whether the agent's validation ran and passed."""

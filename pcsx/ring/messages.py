@@ -242,7 +242,7 @@ class VoteResp:
     def leaderless_ms(self) -> int:
         """For at least how long the voter has not supported any leader.
 
-        Release 0.6 ignores this, and always reports 0, which is the safe value.
+        0 is the safe value: the last contact with an earlier leader is then the election.
         """
         return self.span_ms if self.granted else 0
 

@@ -10,7 +10,6 @@ from pcsx.common.problems import Problem, new_problem
 from pcsx.status.expected_resources import stopped_resources
 from pcsx.status.model import DcWait, Status
 from pcsx.text.listing import listed
-from pcsx.text.released_texts import WAIT_SEPARATOR
 
 OUTAGE_S: Final = 30
 """A service that is down while an operation takes this long is more than about to start."""
@@ -33,7 +32,7 @@ def operation_wait(text: str, took_s: int, timeout_s: int) -> DcWait:
 
 def describe_waits(waits: Iterable[DcWait]) -> str:
     """Return *waits* as one text."""
-    return WAIT_SEPARATOR.join(wait["text"] for wait in waits)
+    return "; ".join(wait["text"] for wait in waits)
 
 
 def wait_problems(status: Status) -> Iterator[Problem]:

@@ -12,7 +12,7 @@ every action, so it imports nothing from pcsx.
 from __future__ import annotations
 
 import re
-from enum import Enum, StrEnum
+from enum import Enum
 from typing import Final, NamedTuple
 
 PLACEHOLDER: Final = r"\{([a-z_]+)\}"
@@ -115,21 +115,10 @@ def exit_reason(fact: ExitFact, agent_reason: str = "") -> str:
     return "; ".join(filter(None, (agent_reason, EXIT_SENTENCES[fact].wording())))
 
 
-# --- the status -----------------------------------------------------------------------------------
-
-WAIT_SEPARATOR: Final = "; "
-FENCING_WAIT: Final = fragment(2, "fencing")
-"""The word by which nodes recognise that the DC is waiting to fence a node."""
-OPERATION_WAIT: Final = whole(3, "waiting for the {operation}, {took} of {timeout} s{more}")
-MORE_OPERATIONS: Final = suffix(3, " (and {count} more)")
-
-
 # --- failover readiness ---------------------------------------------------------------------------
 
 NO_POWER: Final = whole(3, "it had no power")
 """The stored reason of a fencing that found its target already off."""
-RISK_FIX: Final = fragment(4, ". Run there: ")
-"""Separates a risk in a node's start report from the command that removes it."""
 SETUP_DEFECTS: Final = {
     "program": whole(4, "its health check program {name} is missing or not executable"),
     "root": whole(4, "the document root {path} is missing"),
@@ -222,24 +211,6 @@ MANAGER_UNKNOWN: Final = whole(4, "possibly another cluster manager")
 """What a node lists as a running cluster manager if its search for them has failed."""
 
 
-class PeerError(StrEnum):
-    """The `code` of an error with which a machine answers over TCP."""
-
-    STRANGER = "stranger"
-    """It does not know the caller's key."""
-    NOT_IN_CLUSTER = "not-in-cluster"
-    ALREADY_ADOPTED = "already-adopted"
-    UNKNOWN_QUESTION = "unknown-question"
-
-
-PEER_ERRORS: Final = {
-    PeerError.NOT_IN_CLUSTER: whole(2, "{node} is not running in that cluster"),
-    PeerError.ALREADY_ADOPTED: whole(2, "{node} cannot adopt now"),
-    PeerError.UNKNOWN_QUESTION: whole(2, "unknown question"),
-}
-"""The errors that releases before 0.5 send without a code."""
-
-
 # --- operations -----------------------------------------------------------------------------------
 
 PROBE_NOT_RECORDED: Final = whole(4, "probed without a record")
@@ -263,7 +234,6 @@ HEALTH_PHRASES: Final = {
 """What a health message says after its severity, by the code of `common.health.Condition`."""
 CONFIGURATION_REJECTED: Final = prefix(4, "PostgreSQL rejects this configuration: ")
 """The exit reason with which `validate-all` rejects new settings or pg_hba rules."""
-STARTED_WITH_PREVIOUS: Final = prefix(4, "was started with its previous parameters")
 HBA_BLOCK_BEGIN: Final = whole(
     4, "# BEGIN pcsx. This block is overwritten; change it with `pcsx postgresql hba`."
 )
@@ -287,8 +257,3 @@ FAILURES: Final = {
     "no-such-node": whole(1, "Unable to find a node: {name}"),
 }
 """Messages by `errors.FailureCause`. Released commands and Ansible modules compare them."""
-
-
-def failure_cause(message: str) -> str:
-    """Return the cause that a daemon before release 0.5 states only in its *message*, or ""."""
-    return next((cause for cause, text in FAILURES.items() if text.matches(message)), "")

@@ -79,17 +79,8 @@ def test_other_reasons_state_no_fact(reason: str):
 
 
 JOINTS: list[str] = [
-    # The status
-    # Failover readiness
-    # History and changes
     "# made by pcsx apply| for {owner}",
-    # Joining and the witness
-    "{node} cannot |adopt| now",
-    "{node} |is not running in that cluster",
-    # Operations
-    # The bundled agents
     "WAL replay is |stalled",
-    # Replies to clients
     "not changed: |nothing had to change",
 ]
 """The wordings that the releases build from several literals, with a `|` between those."""

@@ -1,4 +1,4 @@
-"""What the DC is waiting for reaches each node as fields, or as the text of an older release."""
+"""What the DC is waiting for reaches each node as fields."""
 
 from __future__ import annotations
 

@@ -2,9 +2,6 @@
 
 The agents are standalone programs that run as child processes under `/bin/sh` or Python. They keep
 their state under `PCSX_RUN_DIR`, so that several nodes can share one machine.
-
-A daemon of 0.6.0 or older keeps running while an upgrade replaces its files. The files here that
-are named after a service only lead it, and its unfinished calls, to the present agent.
 """
 
 from __future__ import annotations

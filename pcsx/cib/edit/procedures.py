@@ -22,8 +22,6 @@ if TYPE_CHECKING:
     from pcsx.status.model import FailedDrill, PassedDrill
 
 DISRUPTION_LOCK: Final = "pcsx-upkeep"
-LOCKS: Final = (DISRUPTION_LOCK, "pcsx-node-departure")
-"""The locks that a disruption may take. The commands of release 0.6 take both."""
 TURN: Final = "pcsx-rolling"
 LAST_DRILL: Final = "pcsx-drill-passed"
 FAILED_DRILL: Final = "pcsx-drill-failed"

@@ -53,7 +53,7 @@ from pcsx.daemon.joining.survey import is_numeric
 from pcsx.daemon.joining.translation import NAT_HINT, behind_nat, is_translated, with_host
 from pcsx.daemon.life_cycle import LifeCycle
 from pcsx.daemon.member.member import Member
-from pcsx.daemon.ports.dialogue import error_answer
+from pcsx.daemon.ports.dialogue import PeerError, error_answer
 from pcsx.daemon.ports.suite_report import ASK_SUITE, encode_report
 from pcsx.daemon.state.tokens import TokenMade
 from pcsx.errors import Failed, PcsxError
@@ -65,7 +65,6 @@ from pcsx.ring.port import Note, Priority, Snapshot
 from pcsx.ring.transport.first_trust import public_of, vouched
 from pcsx.ring.transport.frames import AskStats
 from pcsx.text.json_input import natural
-from pcsx.text.released_texts import PeerError
 from pcsx.text.typed_json import decode
 from pcsx.values import Now, split_address
 

@@ -8,7 +8,6 @@ from __future__ import annotations
 from typing import Final
 
 from pcsx.common.lean import dataclass
-from pcsx.text.released_texts import FENCING_WAIT
 from pcsx.values import Now
 
 FIRST_MS: Final = 2_000
@@ -78,5 +77,4 @@ class FencingBackoff:
         if pause.given_up:
             advice = "; retries are paused until you fix the cause or confirm that the node is off"
         reason = pause.reason or "no reason was given"
-        fencing = FENCING_WAIT.wording()
-        return f"waiting to retry {fencing} {name} (failed {times}): {reason}{advice}"
+        return f"waiting to retry fencing {name} (failed {times}): {reason}{advice}"

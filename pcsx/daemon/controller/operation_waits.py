@@ -8,7 +8,6 @@ from typing import Final, NamedTuple
 from pcsx.pe import GraphAction
 from pcsx.status.dc_waits import operation_wait
 from pcsx.status.model import DcWait
-from pcsx.text.released_texts import MORE_OPERATIONS, OPERATION_WAIT
 
 SLOW_MS: Final = 3000
 """`pcsx status` reports a wait for operations that take longer than this, in ms."""
@@ -36,10 +35,8 @@ def slow_waits(operations: Iterable[RunningOperation], now_ms: int) -> list[DcWa
         slow,
         key=lambda op: (100 * (now_ms - op.began_ms) // max(1, op.action.timeout_ms), op.action.id),
     )
-    more = MORE_OPERATIONS.format(count=len(slow) - 1) if len(slow) > 1 else ""
+    more = f" (and {len(slow) - 1} more)" if len(slow) > 1 else ""
     took_s = (now_ms - most_urgent.began_ms) // 1000
     timeout_s = most_urgent.action.timeout_ms // 1000
-    text = OPERATION_WAIT.format(
-        operation=most_urgent.text, took=took_s, timeout=timeout_s, more=more
-    )
+    text = f"waiting for the {most_urgent.text}, {took_s} of {timeout_s} s{more}"
     return [operation_wait(text, took_s, timeout_s)]

@@ -12,7 +12,6 @@ the configuration file, which *moves with the service*. It makes a failure unver
 
 from __future__ import annotations
 
-import hashlib
 import os
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
@@ -81,7 +80,6 @@ from pcsx.tools.local.local_facts import facts_of_host
 from pcsx.tools.local.run_here import run_here
 
 _TEXT_MAX: Final = 240
-_FILE_BYTES: Final = 1 << 20
 """Only this many bytes of a file are compared."""
 _USED_FILES_MAX: Final = 20
 """Only this many files of a resource are described, to keep the report small."""
@@ -94,11 +92,12 @@ def check_all(
     ready_dir: str,
     previous: CheckCache,
     activity: Activity | None = None,
-    config_key: bytes = b"",
+    *,
+    config_key: bytes,
 ) -> RoundResult:
     """Run one round of *checks* on this machine. *previous* is the cache from the last round.
 
-    *config_key* is the key for the digests of configuration files; empty below feature level 7.
+    *config_key* is the key for the digests of configuration files.
     """
     node = facts_of_host(host)
     checker_for = partial(_Checker, host=host, ready_dir=ready_dir, node=node, key=config_key)
@@ -139,8 +138,8 @@ class _Checker:
         self._excuses = ExcuseFinder(check, node)
         self._files = [self._custom_check]
         """The files whose change makes the cached examination invalid."""
-        self._checksums: dict[str, str] = {}
-        """The checksums that are compared between nodes, by `PARAMETER=PATH`."""
+        self._existence: dict[str, str] = {}
+        """Whether each file exists, by `PARAMETER=PATH`. The nodes compare this."""
         self._listeners: list[tuple[str, int]] = []
         self._optional_ports: tuple[int, ...] = ()
         self._is_validated = False
@@ -151,14 +150,14 @@ class _Checker:
         self._used_disks: list[tuple[str, str]] = []
         self._config_key = key
         # The instances of a clone usually have settings of their own, such as a node's address.
-        self._compares_config = bool(key) and not check.is_clone and "files" not in check.skipped
+        self._compares_config = not check.is_clone and "files" not in check.skipped
         self._config_sources = config_sources.listed_in_meta(check, COMPARE_FILES)
 
     def examine(self) -> Examination:
         results = tuple(self._collect(self._run_checks))
         moves = self._excuses.moves_with_service
         files = tuple(dict.fromkeys(path for path in self._files if not moves(path)))
-        checksums = tuple(self._checksums.items())
+        existence = tuple(self._existence.items())
         listeners = tuple(self._listeners)
         stamp = _fingerprint_files(files)
 
@@ -176,7 +175,7 @@ class _Checker:
             results,
             files,
             stamp,
-            checksums,
+            existence,
             listeners,
             is_validated=self._is_validated,
             setup=self._setup,
@@ -517,9 +516,7 @@ class _Checker:
         elif not self._excuses.moves_with_service(path):
             if is_content and not os.path.isdir(path):
                 self._config_sources.append(path)
-            # Release 0.6 would report a difference unless it gets its own, unkeyed checksum.
-            needs_checksum = is_content and not self._config_key
-            self._checksums[f"{name}={path}"] = _checksum(path, is_content=needs_checksum)
+            self._existence[f"{name}={path}"] = EXISTS if exists else ""
 
 
 def _fingerprint_files(paths: Sequence[str]) -> str:
@@ -532,13 +529,3 @@ def _fingerprint_files(paths: Sequence[str]) -> str:
         except (OSError, ValueError):
             states.append(b";")
     return fast_checksum_of(states)
-
-
-def _checksum(path: str, *, is_content: bool) -> str:
-    """Return a checksum of *path*, of its content if *is_content*; empty if it does not exist."""
-    if not os.path.exists(path):
-        return ""
-    if not (is_content and os.path.isfile(path) and os.access(path, os.R_OK)):
-        return EXISTS
-    with open(path, "rb") as file:
-        return hashlib.sha256(file.read(_FILE_BYTES)).hexdigest()[:8]

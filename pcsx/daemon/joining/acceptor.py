@@ -43,7 +43,7 @@ from pcsx.daemon.joining.outcomes import (
     SurveyRequested,
 )
 from pcsx.daemon.joining.survey import build_survey
-from pcsx.daemon.ports.dialogue import Credentials, error_answer
+from pcsx.daemon.ports.dialogue import Credentials, PeerError, error_answer
 from pcsx.daemon.remote.credentials import RemoteCredentials
 from pcsx.ring.admission_proofs import CHAIN_MARK
 from pcsx.ring.cipher_suites import CipherSuite
@@ -57,7 +57,7 @@ from pcsx.ring.transport.first_trust import (
     token_id,
 )
 from pcsx.text.json_input import hex_bytes, json_object, natural
-from pcsx.text.released_texts import ALREADY_IN_CLUSTER, NO_BOOTSTRAP_KEY, NOT_ACCEPTING, PeerError
+from pcsx.text.released_texts import ALREADY_IN_CLUSTER, NO_BOOTSTRAP_KEY, NOT_ACCEPTING
 from pcsx.values import Now
 
 EXIT_RESTART: Final = 10

@@ -12,11 +12,10 @@ from collections.abc import Callable, Mapping
 from typing import Final
 
 from pcsx.daemon.joining.snapshot_transfer import snapshot_as_json
-from pcsx.daemon.ports.dialogue import error_answer
+from pcsx.daemon.ports.dialogue import PeerError, error_answer
 from pcsx.ring.config import RingConfig, generation_of
 from pcsx.ring.port import Snapshot
 from pcsx.text.json_input import natural
-from pcsx.text.released_texts import PeerError
 
 _UNKNOWN_NODE_HINT: Final = (
     "Run this command on a node that was already in the cluster when the contacted node was last "

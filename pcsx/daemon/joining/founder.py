@@ -64,7 +64,14 @@ from pcsx.daemon.joining.survey import (
     in_a_cluster,
 )
 from pcsx.daemon.joining.translation import SetupPath, TranslationCheck, with_host
-from pcsx.daemon.ports.dialogue import Credentials, Dialogue, DialogueEnd, DialogueStep, StreamEvent
+from pcsx.daemon.ports.dialogue import (
+    Credentials,
+    Dialogue,
+    DialogueEnd,
+    DialogueStep,
+    PeerError,
+    StreamEvent,
+)
 from pcsx.daemon.state.ledger import Ledger
 from pcsx.errors import Failed, Finding, PcsxError, Refused, Severity, TimedOut
 from pcsx.protocol import ClusterSetup, SetupNode
@@ -73,7 +80,6 @@ from pcsx.ring.config import LINEAGE_BYTES, Address, RingConfig, RingNode
 from pcsx.ring.feature_levels import first_level
 from pcsx.ring.port import Snapshot
 from pcsx.ring.transport.first_trust import RefusalCause
-from pcsx.text.released_texts import PeerError
 from pcsx.values import NodeName, Now, Tick
 
 ACCEPT_RETRY_MS: Final = 1_000

@@ -13,11 +13,10 @@ from typing import Final, TypedDict
 
 from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import Effect
-from pcsx.daemon.ports.dialogue import Credentials, Dialogue, DialogueEnd, StreamEvent
+from pcsx.daemon.ports.dialogue import Credentials, Dialogue, DialogueEnd, PeerError, StreamEvent
 from pcsx.errors import Failed, PcsxError
 from pcsx.ring.admission_proofs import chain_for
 from pcsx.ring.config import RingConfig, RingNode
-from pcsx.text.released_texts import PeerError
 from pcsx.text.typed_json import decode
 from pcsx.values import Now
 

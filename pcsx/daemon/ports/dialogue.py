@@ -11,8 +11,9 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import field, replace
-from enum import Enum
+from enum import Enum, StrEnum
 from functools import partial
+from typing import Final
 
 from pcsx.common.fencing_hardware import FencingHardware
 from pcsx.common.lean import dataclass
@@ -30,7 +31,6 @@ from pcsx.ring.transport.first_trust import (
     public_of,
 )
 from pcsx.text.json_input import json_object
-from pcsx.text.released_texts import PEER_ERRORS, PeerError
 
 StreamEvent = StreamOpened | StreamData | StreamClosed
 
@@ -299,7 +299,7 @@ class Dialogue:
         if payload is None or not payload.startswith(b"{"):
             return DialogueStep(effects, payload=payload)
         try:
-            return DialogueStep(effects, message=_with_error_code(json_object(payload)))
+            return DialogueStep(effects, message=json_object(payload))
         except ValueError:
             return self._end(effects, DialogueEnd.REFUSED, "its response is invalid")
 
@@ -324,15 +324,23 @@ class Dialogue:
         return [CloseStream(stream)] if stream else []
 
 
+class PeerError(StrEnum):
+    """The `code` of an error with which a machine answers over TCP."""
+
+    STRANGER = "stranger"
+    """It does not know the caller's key."""
+    NOT_IN_CLUSTER = "not-in-cluster"
+    ALREADY_ADOPTED = "already-adopted"
+    UNKNOWN_QUESTION = "unknown-question"
+
+
+_ERROR_TEXTS: Final = {
+    PeerError.NOT_IN_CLUSTER: "{node} is not running in that cluster",
+    PeerError.ALREADY_ADOPTED: "{node} cannot adopt now",
+    PeerError.UNKNOWN_QUESTION: "unknown question",
+}
+
+
 def error_answer(code: PeerError, node: str = "") -> dict[str, str]:
-    """Return the answer by which *node* reports *code*, in the words that all releases know."""
-    return {"error": PEER_ERRORS[code].format(node=node), "code": code.value}
-
-
-def _with_error_code(answer: dict[str, object]) -> dict[str, object]:
-    """Return *answer* with the code of its error, which an earlier release does not send."""
-    if "code" not in answer and isinstance(error := answer.get("error"), str):
-        for code, sentence in PEER_ERRORS.items():
-            if sentence.matches(error):
-                return answer | {"code": code.value}
-    return answer
+    """Return the answer by which *node* reports *code*."""
+    return {"error": _ERROR_TEXTS[code].format(node=node), "code": code.value}

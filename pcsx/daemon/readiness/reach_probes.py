@@ -30,7 +30,6 @@ from pcsx.daemon.state.ledger import Admitted
 from pcsx.daemon.state.messages import AttributesChanged, OperationFinished
 from pcsx.daemon.state.node_states import PENDING
 from pcsx.daemon.state.reach_reports import (
-    LEGACY_PREFIX,
     RESULT_PREFIX,
     ReachReports,
     encode_result,
@@ -155,7 +154,7 @@ class ReachProbes(MemberPart):
         attributes: dict[str, str] = {}
         for id in sorted(before.keys() - self._endpoints.keys()):
             del self._probes[id]
-            attributes |= {RESULT_PREFIX + id: "", LEGACY_PREFIX + id: ""}
+            attributes[RESULT_PREFIX + id] = ""
             attributes |= _health_attributes(id, AgentHealth())
         return self._own_report.send(attributes, now)
 
@@ -180,8 +179,8 @@ class ReachProbes(MemberPart):
         for name, _ in change.attributes:
             if name == READINESS:
                 effects += self._read_endpoints(change, now)
-            elif name.startswith((RESULT_PREFIX, LEGACY_PREFIX)):
-                id = name.removeprefix(RESULT_PREFIX).removeprefix(LEGACY_PREFIX)
+            elif name.startswith(RESULT_PREFIX):
+                id = name.removeprefix(RESULT_PREFIX)
                 if id in self._endpoints:
                     effects += self._act_on_verdict(id, self._judge(id), now)
         return effects

@@ -89,7 +89,6 @@ class ReadinessChecks(MemberPart):
         self._recovery = StartRecovery(local.attributes)
         self._own_drift: set[Drift] = set()
         """The known differences of configuration files in which this node is on either side."""
-        self._has_keyed_digests = False
 
         self._changed_resources: set[str] = set()
         """The resources that were started, stopped or probed since the last round began."""
@@ -250,12 +249,6 @@ class ReadinessChecks(MemberPart):
             self._perished_ms = now.ms + QUICK_CHECK_INTERVAL_MS
             self._check_cache = _without_perishable(self._check_cache)
 
-        # Results from below feature level 7 have unkeyed checksums, and no list of sources.
-        config_key = self._config_key()
-        if config_key and not self._has_keyed_digests:
-            self._check_cache = replace(self._check_cache, recent_results={})
-            self._has_keyed_digests = True
-
         self._running_checksum = readiness_basis(state.ledger.replica.cib)
         self._round_clients = self._next_round_clients
         self._next_round_clients = []
@@ -275,7 +268,7 @@ class ReadinessChecks(MemberPart):
                 cache=self._check_cache,
                 is_awaited=is_awaited,
                 activity=activity,
-                config_key=config_key,
+                config_key=self._config_key(),
             )
         ]
 

@@ -26,6 +26,7 @@ from pcsx.daemon.joining import managers
 from pcsx.daemon.joining.outcomes import describe
 from pcsx.daemon.joining.start_stop import NodeAnswer, NodeAnswers, result_as_answer
 from pcsx.daemon.member.member import Member
+from pcsx.daemon.ports.dialogue import PeerError
 from pcsx.daemon.requests.context import RequestContext, reporting
 from pcsx.daemon.requests.forgotten_services import require_safe_cleanup
 from pcsx.daemon.requests.kept_off import forget_fencings
@@ -53,7 +54,6 @@ from pcsx.replies import TransitionSummary
 from pcsx.ring.config import RingNode
 from pcsx.ring.transport.frames import ReachReason
 from pcsx.text.plain_text import one_line
-from pcsx.text.released_texts import PeerError
 from pcsx.values import Now
 
 SERVICE: Final = "pcsx.service"

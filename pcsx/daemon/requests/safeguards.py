@@ -13,7 +13,7 @@ from pcsx.cib.changes.authors import VERIFIED
 from pcsx.cib.changes.replica import propose
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import nodes, read
-from pcsx.cib.edit.procedures import LOCKS
+from pcsx.cib.edit.procedures import DISRUPTION_LOCK
 from pcsx.cib.resources.health_checks import CHECKER_AGENT
 from pcsx.cib.sections import with_configuration
 from pcsx.cib.security.access import Rights, has_write_permission, readable
@@ -45,7 +45,7 @@ def as_safeguard(
     visible_ids = set(read.resource_ids(visible))
 
     match request:
-        case LockAcquire(name) if name in LOCKS:
+        case LockAcquire(name) if name == DISRUPTION_LOCK:
             # Anyone else could only use the lock to block the administrators.
             drains = (
                 nodes.set_attributes(cib, n, {"standby": "ON"}) for n in nodes.attributes(cib)

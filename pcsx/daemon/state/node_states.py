@@ -127,7 +127,7 @@ class NodeHistory:
         self._histories_cached: tuple[ResourceHistory, ...] | None = None
 
     def _restore(self, record: OpRecord) -> None:
-        """Store one of the `records` of a history. Release 0.6 lists healed failures last."""
+        """Store one of the `records` of a history. A healed failure may follow its success."""
         slots = self._slots.get(record.resource, {})
         if _has_healed(record, slots):
             slots[f"{record.resource}_last_failure_0"] = record

@@ -14,13 +14,11 @@ from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.node_states import NodeHistory
 from pcsx.daemon.state.readiness_reports import REPORT_PREFIX, readiness_basis, readiness_of
 from pcsx.readiness.endpoints import merge_endpoints
-from pcsx.readiness.model import AddressReach, Endpoint
+from pcsx.readiness.model import AddressReach
 from pcsx.readiness.reachability import (
     Observations,
     ReachResult,
     ReachVerdict,
-    Silence,
-    is_success,
     judge_reach,
 )
 from pcsx.text.json_input import json_value
@@ -28,28 +26,11 @@ from pcsx.text.typed_json import decode
 
 RESULT_PREFIX: Final = f"{REPORT_PREFIX}reach-"
 """The attributes with a member's `ReachResult` for each virtual IP."""
-LEGACY_PREFIX: Final = f"{REPORT_PREFIX}ports-"
-"""The same in release 0.6: the holder, `ADDRESS,PORT,...`, and a port that has stopped answering.
-
-Any value proves to that release that the ports have answered.
-"""
 
 
 def encode_result(result: ReachResult) -> str:
     """Return *result* as the value of an attribute."""
     return json.dumps(result, separators=(",", ":"))
-
-
-def encode_legacy_result(result: ReachResult, endpoint: Endpoint) -> str:
-    """Return *result* for the members that run release 0.6."""
-    if not endpoint.ports or not is_success(result.known_ports, endpoint.ports):
-        return ""
-
-    words = f"{result.holder} {','.join((endpoint.address, *map(str, endpoint.ports)))}"
-    closed_ports = [port for port in endpoint.ports if port not in result.open_ports]
-    if closed_ports and result.silence >= Silence.LONG:
-        return f"{words} {closed_ports[0]}"
-    return words if result.has_reached else ""
 
 
 @lru_cache(maxsize=1024)
@@ -60,28 +41,10 @@ def _decode_result(text: str) -> ReachResult | None:
         return None
 
 
-def _decode_legacy_result(text: str) -> ReachResult | None:
-    try:
-        holder, key, *closed = text.split()
-        address, *numbers = key.split(",")
-        ports = tuple(map(int, numbers))
-        open_ports = tuple(port for port in ports if str(port) not in closed)
-        silence = Silence.LONG if closed else Silence.NONE
-        return ReachResult(int(holder), address, open_ports, silence, not closed, ports)
-    except ValueError:
-        return None
-
-
-def read_result(node: int, attributes: Mapping[str, str], id: str) -> ReachResult | None:
-    """Return the result for the virtual IP *id* in the *attributes* of *node*, if it has one."""
-    if text := attributes.get(RESULT_PREFIX + id):
-        return _decode_result(text)
-    if not (text := attributes.get(LEGACY_PREFIX + id)):
-        return None
-
-    result = _decode_legacy_result(text)
-    is_own = result is not None and result.holder == node
-    return result._replace(known_ports=()) if result and is_own else result
+def read_result(attributes: Mapping[str, str], id: str) -> ReachResult | None:
+    """Return the result for the virtual IP *id* in a node's *attributes*, if it has one."""
+    text = attributes.get(RESULT_PREFIX + id)
+    return _decode_result(text) if text else None
 
 
 def find_holder(state: ClusterState, id: str) -> int:
@@ -121,21 +84,18 @@ class ReachReports:
         results = {}
         for number in sorted(state.members):
             is_online = state.is_online(number)
-            if is_online and (result := read_result(number, nodes[number].attributes, id)):
+            if is_online and (result := read_result(nodes[number].attributes, id)):
                 results[number] = result
 
         holder = find_holder(state, id)
         is_running = bool(holder) and _are_running(nodes[holder].history, endpoint.resources)
-        known_ports = {port for result in results.values() for port in result.known_ports}
-        # Release 0.6 probes no address without a port, and reports only once all ports answer.
-        can_legacy_probe = bool(endpoint.ports) and known_ports.issuperset(endpoint.ports)
+
         standbys = []
         for number in state.members:
             report = self._reports.get(state.name_of(number))
             if report is None or number == holder or not state.is_online(number):
                 continue
-            is_legacy = "endpoints" not in report
-            if id in report.get("endpoints", ()) or (is_legacy and can_legacy_probe):
+            if id in report.get("endpoints", ()):
                 standbys.append(number)
 
         seen = Observations(holder, is_running, standbys, results)

@@ -24,7 +24,7 @@ from typing import Final
 from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import CloseStream, SendStream, TrustStream
 from pcsx.daemon.events import StreamClosed, StreamData, StreamOpened
-from pcsx.daemon.ports.dialogue import channel_suites, error_answer
+from pcsx.daemon.ports.dialogue import PeerError, channel_suites, error_answer
 from pcsx.daemon.ports.suite_report import encode_report
 from pcsx.ring.cipher_suites import ALL_SUITES, CipherSuites
 from pcsx.ring.codec import Malformed
@@ -40,7 +40,6 @@ from pcsx.ring.transport.first_trust import (
 )
 from pcsx.ring.witness import VoterState, Witness
 from pcsx.text.json_input import hex_bytes, json_object, natural
-from pcsx.text.released_texts import PeerError
 
 QUEUE_MAX: Final = 256
 """The limit on a cluster's messages that wait for the disk. More are dropped; nodes resend them."""

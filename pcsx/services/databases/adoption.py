@@ -31,7 +31,7 @@ from pcsx.services.databases.handover import (
     with_handover,
     without_database,
 )
-from pcsx.services.ocf.call import NOT_INSTALLED, UNKNOWN_ACTION
+from pcsx.services.ocf.call import NOT_INSTALLED
 from pcsx.services.ocf.handover import ExistingServer, constraint_of, no_server, records_of
 from pcsx.services.postgresql.agent.settings import encode_settings
 from pcsx.services.recipes.template import Values
@@ -63,15 +63,14 @@ _ANSWER_S: Final = 10
 
 
 class ExistingServers:
-    """What the nodes have. A node's report is None if its release cannot inspect servers."""
+    """What the nodes have."""
 
     def __init__(
-        self, caller: AgentCaller, reports: Mapping[str, ExistingServer | None], first: str
+        self, caller: AgentCaller, reports: Mapping[str, ExistingServer], first: str
     ) -> None:
         """*first* is the node that the user has named as the primary, if any."""
         self.caller = caller
-        self._outdated = [node for node in reports if not reports[node]]
-        self.reports = {node: report for node, report in reports.items() if report}
+        self.reports = dict(reports)
         self.vip_holders: Sequence[str] = ()
         """The nodes that have the virtual IP before the recipe runs."""
         self._accept_empty_server()
@@ -88,7 +87,7 @@ class ExistingServers:
             for node, report in self.reports.items()
             if report["role"] or report["is_running"] or report["has_unloaded_data"]
         ]
-        if len(used) == 1 and not self._outdated:
+        if len(used) == 1:
             report = self.reports[used[0]]
             if report["identity"] and not report["role"]:
                 self.reports[used[0]] = report | {"role": "primary"}
@@ -151,10 +150,6 @@ class ExistingServers:
             )
             yield Finding.error("cannot-start", id, text, force="cannot-start")
 
-        if self._outdated and not self.primary:
-            text = f"pcsx on {listed(self._outdated)} is too old to look for an existing server"
-            yield Finding.warning("not-checked", id, text)
-
     def _find_conflicts(self, cib: Cib) -> Iterator[str]:
         identity = self.reports[self.primary]["identity"] if self.primary else None
         for node, report in self.reports.items():
@@ -173,8 +168,6 @@ class ExistingServers:
                 f"the virtual IP is in use on {listed(others)}. Move it to {self.primary}, or "
                 "choose an unused address"
             )
-        if self.primary and self._outdated:
-            yield f"an adoption needs pcsx 0.6 on {listed(self._outdated)}"
 
         # The agent would take the server for one that was started behind the cluster's back.
         if self.primary and (records := _find_records(self.caller.id, cib)):
@@ -209,7 +202,7 @@ def check_added_nodes(caller: AgentCaller, nodes: Sequence[str]) -> Iterator[Fin
                 yield Finding.error("cannot-start", caller.id, text, force="cannot-start")
 
 
-def _inspect_nodes(caller: AgentCaller, nodes: Sequence[str]) -> dict[str, ExistingServer | None]:
+def _inspect_nodes(caller: AgentCaller, nodes: Sequence[str]) -> dict[str, ExistingServer]:
     with ThreadPoolExecutor(16) as threads:
         results = threads.map(lambda node: inspect_node(caller, node), nodes)
     return dict(zip(nodes, results, strict=True))
@@ -220,12 +213,10 @@ def _find_records(server: str, cib: Cib) -> list[str]:
     return [name for name in names if name in (f"{server}-record", f"{server}-data-status")]
 
 
-def inspect_node(caller: AgentCaller, node: str) -> ExistingServer | None:
-    """Return what *node* has; None if its release cannot tell."""
+def inspect_node(caller: AgentCaller, node: str) -> ExistingServer:
+    """Return what *node* has."""
     try:
         reply = caller.call("inspect", node, _INSPECT_S)
-        if reply["rc"] == UNKNOWN_ACTION:
-            return None
         if reply["rc"] == NOT_INSTALLED:
             return no_server()  # the recipe's other checks say what to install
         if not (reason := failure_of(reply)):
@@ -261,7 +252,7 @@ def describe_undone(servers: ExistingServers) -> str:
     primary = servers.primary
     undone = "The adoption has been undone"
     if not servers.reports[primary]["is_running"]:
-        report = inspect_node(caller, primary) or no_server()
+        report = inspect_node(caller, primary)
         if (report["role"], report["is_running"]) != ("primary", False):
             return f"The server on {primary} did not return to its former state. See its log."
         return f"{undone}, and the server on {primary} is stopped again."

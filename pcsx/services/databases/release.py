@@ -27,7 +27,6 @@ from pcsx.services.databases.handover import (
     without_database,
 )
 from pcsx.services.model import parse_key
-from pcsx.services.ocf.call import UNKNOWN_ACTION
 from pcsx.services.ocf.handover import ReleasedServer
 from pcsx.services.ocf.tools import is_with_primary
 from pcsx.shell.change.temporary import commit_step, outliving_terminal
@@ -85,8 +84,8 @@ def _caller_for(cib: Cib, id: str, node: str, **more: str) -> AgentCaller:
 def _read_result(reply: AgentReply) -> ReleasedServer:
     try:
         return decode(ReleasedServer, json_value(reply["stdout"]))
-    except ValueError:  # the agent of release 0.6 prints nothing, and starts no unit
-        return ReleasedServer(unit="", fault="that needs pcsx 0.7")
+    except ValueError:
+        return ReleasedServer(unit="", fault="the agent's reply is invalid")
 
 
 class DatabaseRelease:
@@ -126,8 +125,6 @@ class DatabaseRelease:
             raise Failed(f"{self._id} is unmanaged or in maintenance, so its roles are not known")
         for node in (self._primary, *self._replicas):
             reply = self._caller(node).call("release-check", node)
-            if reply["rc"] == UNKNOWN_ACTION:
-                raise Failed(f"a release needs pcsx 0.6 on {node}")
             if reason := failure_of(reply):
                 ban = f"To go on without this replica: pcsx resource ban {self._id} {node} --wait"
                 raise Failed(f"on {node}, {reason}", "" if node == self._primary else ban)

@@ -331,7 +331,6 @@ def test_every_bundled_file_is_one_of_those_that_are_named():
     named |= set(TEST_AGENTS.values()) | set(FENCE_AGENTS.values())
     named |= set(INTERNAL_AGENTS.values()) | set(CONTAINER_SCRIPTS.values())
     named |= {"adapters", "alert_agent.py", "fence_glue.py", "fork_server.py"}
-    named |= {"app", "nfsstate.sh", "postgresql", "redis", "vip", "vm"}  # for 0.6.0
     named |= {CONTAINER_TOOL, CONTAINER_ENGINE, *SUBSTITUTES.values()}
     found = {path.name for path in folder.iterdir()} - {"__pycache__"}
     assert found == {name.partition("/")[0] for name in named}

@@ -41,7 +41,7 @@ class Machine:
         check = StartCheck("web", agent, **more)
         ready_dir = str(self.place / "ready")
         report, self.passed = check_all(
-            [check], self.host, ready_dir, self.passed, activity, self.config_key
+            [check], self.host, ready_dir, self.passed, activity, config_key=self.config_key
         )
         assert not (self.place / "resource.d/test/a.started").exists()
         return report

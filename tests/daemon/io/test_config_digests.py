@@ -13,7 +13,7 @@ from pcsx.readiness import rounds
 from pcsx.readiness.decoding import decode_start_report
 from pcsx.readiness.machine import config_sources
 from pcsx.readiness.reports import collect_remarks
-from pcsx.readiness.start_checks import Activity, CheckCache
+from pcsx.readiness.start_checks import Activity
 from tests.daemon.io.service_setup_support import NGINX, WebServer
 
 APP = ("ocf", "pcsx", "app")
@@ -142,18 +142,6 @@ def test_report_has_neither_content_nor_an_unkeyed_hash(node):
     # During a key rotation, different digests mean nothing.
     (remark,) = collect_remarks({"n1": first, "n2": second})
     assert remark.kind == "unchecked"
-
-
-def test_node_that_still_reports_as_the_previous_release_is_no_difference(node):
-    params = (("config", f"{node.place}/etc/main.conf"),)
-    new = node.publish(RUNNING, params=params)
-    node.config_key = b""
-    node.passed = CheckCache()
-    old = node.publish(params=params)
-
-    assert "configs" not in old
-    assert [*old["files"]["web"].values()] == [hashlib.sha256(b"port=1\n").hexdigest()[:8]]
-    assert collect_remarks({"n1": old, "n2": new}) == []
 
 
 @pytest.mark.parametrize("limit", ["SOURCES_MAX", "ENTRIES_MAX", "BYTES_MAX"])

@@ -37,7 +37,14 @@ def precheck(machine: Machine, old: list[StartCheck], new: list[StartCheck], act
     activity = Activity(frozenset(active.split()))
 
     def run(checks):
-        return check_all(checks, machine.host, "/nonexistent", CheckCache(), activity)
+        return check_all(
+            checks,
+            machine.host,
+            "/nonexistent",
+            CheckCache(),
+            activity,
+            config_key=machine.config_key,
+        )
 
     return run_precheck(new, old, activity, ["web"], run)
 
@@ -157,7 +164,14 @@ def test_server_fails_if_its_listen_address_is_missing_when_it_starts(
 
     def run(checks):
         servers = [check for check in checks if check.resource == "web"]
-        return check_all(servers, machine.host, "/nonexistent", CheckCache(), activity)
+        return check_all(
+            servers,
+            machine.host,
+            "/nonexistent",
+            CheckCache(),
+            activity,
+            config_key=machine.config_key,
+        )
 
     result = run_precheck(new, old, activity, starting.split(), run)
     why = f"it listens on {OLD_IP}, which would not be assigned when it starts"

@@ -155,7 +155,7 @@ def test_other_mount_is_a_fault_although_the_device_starts_with_the_service(mach
     assert "is mounted at /proc instead of /dev/vg/data" in results["faults"]
 
 
-def test_files_are_compared_but_not_those_that_the_service_makes(machine: Machine):
+def test_missing_file_is_reported_unless_the_service_creates_it(machine: Machine):
     machine.agent("exit 0")
     config = machine.place / "web.conf"
     state = machine.place / "web.pid"
@@ -167,15 +167,12 @@ def test_files_are_compared_but_not_those_that_the_service_makes(machine: Machin
             state.write_text(text)
         return machine.report(params=params)
 
-    machine.config_key = b""  # as below feature level 7
     none = report("")
     one = report("one")
-    two = report("two")
     assert collect_remarks({"a": one, "b": one}) == collect_remarks({"a": none, "b": none}) == []
     assert absent_files({"a": none, "b": none}) == [("web", f"config={config}")]
-    assert [remark.text for remark in collect_remarks({"a": one, "b": two, "c": none})] == [
+    assert [remark.text for remark in collect_remarks({"a": one, "b": one, "c": none})] == [
         f"web cannot start on c: the file config={config} does not exist",
-        f"web on a and b: the file config={config} differs between these nodes",
     ]
 
 

@@ -357,8 +357,7 @@ def test_a_cluster_is_founded_at_the_highest_level_that_all_speak(founder, last,
     network.found()
     network.stand()
     assert network.founded is not None and network.founded.config.level == level
-    # Release 0.6 would ignore this option.
-    assert dict(network.founded.config.options) == ({"watchdog_timeout": "auto"})
+    assert dict(network.founded.config.options) == {"watchdog_timeout": "auto"}
 
 
 def test_ring_that_no_node_reached_is_reported_as_a_whole():

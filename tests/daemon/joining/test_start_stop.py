@@ -17,9 +17,8 @@ from pcsx.daemon.joining.start_stop import (
     result_as_answer,
     still_stopping,
 )
-from pcsx.daemon.ports.dialogue import Credentials
+from pcsx.daemon.ports.dialogue import Credentials, PeerError
 from pcsx.ring.transport.first_trust import public_of
-from pcsx.text.released_texts import PeerError
 from tests.daemon.joining.key_recovery_support import THREE, config, identity, me, now
 
 

@@ -75,23 +75,6 @@ def test_the_next_address_is_tried_and_the_question_is_asked_once():
 
 
 @pytest.mark.parametrize(
-    ("answer", "code"),
-    [
-        ({"error": "n2 is not running in that cluster"}, "not-in-cluster"),
-        ({"error": "n2 cannot adopt now"}, "already-adopted"),
-        ({"error": "unknown question"}, "unknown-question"),
-        ({"error": "unknown question", "code": "stranger"}, "stranger"),
-        ({"error": "n2 cannot keep now"}, None),
-        ({"error": 7}, None),
-    ],
-)
-def test_error_of_an_earlier_release_gets_its_code(answer: dict[str, object], code: str | None):
-    call = Call()
-    call.answer(call.acceptor.send_json(call.dialogue.stream, answer))
-    assert call.steps[-1].message.get("code") == code
-
-
-@pytest.mark.parametrize(
     ("text", "cause"),
     [
         ("n2 waits for a user: run there: pcsx cluster accept", RefusalCause.NOT_ACCEPTING),

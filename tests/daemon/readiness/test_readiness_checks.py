@@ -26,7 +26,7 @@ def test_round_yields_to_a_switchover_for_a_limited_time_unless_a_client_waits()
 
 def test_proof_of_a_token_is_repeated_only_for_a_change_and_at_the_quick_interval(monkeypatch):
     monkeypatch.setattr(f"{ReadinessChecks.__module__}.readiness_basis", MagicMock())
-    monkeypatch.setattr(ReadinessChecks, "_config_key", lambda _: b"")
+    monkeypatch.setattr(ReadinessChecks, "_config_key", lambda _: b"key")
     checks = ReadinessChecks(*(MagicMock() for _ in range(5)))
     checks.runs = MagicMock()
     checks.tick(MagicMock(ms=1))

@@ -188,7 +188,7 @@ def test_a_recovered_instance_is_not_failed_while_it_is_promoted():
     assert (instance["pending"], instance["failed"]) == ("promote", False)
 
 
-@pytest.mark.parametrize("is_reversed", [False, True], ids=["this release", "release 0.6"])
+@pytest.mark.parametrize("is_reversed", [False, True])
 def test_monitor_that_has_healed_stays_healed_when_the_history_is_rebuilt(is_reversed):
     history = NodeHistory([replace(record("start", 0), call=0)])
     for rc in (7, 0):

@@ -83,7 +83,7 @@ def test_new_leader_counts_from_a_later_contact_of_a_voter_whose_clock_may_be_fa
     assert leader(voter_leaderless_ms=3000).log.last_contact_ms(LOST) == ELECTED_MS - 2970
 
 
-def test_vote_of_the_previous_release_makes_the_election_the_last_contact():
+def test_vote_without_a_leaderless_span_makes_the_election_the_last_contact():
     assert leader(voter_leaderless_ms=0).log.last_contact_ms(LOST) == ELECTED_MS
 
 

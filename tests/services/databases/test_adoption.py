@@ -42,13 +42,12 @@ def refusal(servers: ExistingServers, cib: Cib) -> str:
 @pytest.mark.parametrize(
     ("n1", "n2", "first", "primary", "error"),
     [
-        (no_server(), None, "", "", ""),
+        (no_server(), no_server(), "", "", ""),
         (REPLICA, PRIMARY, "", "n2", ""),
         (EMPTY, no_server(), "", "n1", ""),
         (EMPTY, PRIMARY, "", "n2", ""),
         (EMPTY, STOPPED, "", "n2", ""),
         (EMPTY, EMPTY, "", "", ""),
-        (EMPTY, None, "", "", ""),
         (EMPTY, FILES, "", "", ""),
         (PRIMARY, FILES, "", "n1", "the stopped server on n2 has data"),
         (EMPTY | {"identity": ""}, no_server(), "", "", ""),
@@ -57,7 +56,6 @@ def refusal(servers: ExistingServers, cib: Cib) -> str:
         (no_server(), PRIMARY, "n1", "", "another primary is running on n2"),
         (no_server(), REPLICA, "", "", "n2 has a replica, but"),
         (PRIMARY, REPLICA | {"identity": "8"}, "", "n1", "n2 has a replica, but"),
-        (PRIMARY, None, "", "n1", "needs pcsx 0.6 on n2"),
     ],
 )
 def test_only_one_primary_and_its_own_replicas_are_adopted(shell, n1, n2, first, primary, error):
@@ -206,7 +204,7 @@ def test_release_reports_the_unit_of_each_server_or_why_it_has_none():
     replies = {
         "n1": '{"unit": "cache.service", "fault": ""}',
         "n2": '{"unit": "", "fault": "cache.service did not start it"}',
-        "n3": "",  # from release 0.6
+        "n3": "",
     }
     results = {node: _read_result({"stdout": text}) for node, text in replies.items()}
     command = MagicMock(_results=results)
@@ -214,7 +212,7 @@ def test_release_reports_the_unit_of_each_server_or_why_it_has_none():
 
     assert "systemctl enable cache.service" in command._run.print.call_args.args[0]
     second, third = (call.args[0] for call in command._run.warn.call_args_list)
-    assert "on n2" in second and "did not start it" in second and "needs pcsx 0.7" in third
+    assert "on n2" in second and "did not start it" in second and "reply is invalid" in third
 
 
 def test_recipe_passes_on_the_databases_that_only_a_local_pooler_uses(shell: Shell):

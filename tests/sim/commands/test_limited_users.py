@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from pcsx.cib.edit import resources
-from pcsx.cib.edit.procedures import LOCKS
+from pcsx.cib.edit.procedures import DISRUPTION_LOCK
 from pcsx.daemon import events
 from pcsx.errors import NotAuthorised
 from pcsx.protocol import CheckReadiness, Cleanup, LockAcquire, RunAgent, RunMonitors
@@ -52,7 +52,7 @@ def test_only_the_requests_of_a_safeguard_are_allowed(typed, monkeypatch, rights
     precheck = CheckReadiness("n2", cib.to_bytes().decode(), ("web",))
     for request in (precheck, RunMonitors("n2", ("web",))):
         assert is_allowed(site, request) == bool(rights), request
-    assert is_allowed(site, LockAcquire(LOCKS[0])) == ("nodes" in rights)
+    assert is_allowed(site, LockAcquire(DISRUPTION_LOCK)) == ("nodes" in rights)
     for request in (
         LockAcquire("backup"),
         Cleanup("web", "n1", strict=True),

@@ -17,7 +17,6 @@ from pcsx.common.health import AgentHealth, critical, warning
 from pcsx.services.ocf.call import ActionFailed, get_parameter
 from pcsx.services.ocf.files import read, read_exactly, remove, write
 from pcsx.services.ocf.tools import read_virtual_ip
-from pcsx.text.released_texts import STARTED_WITH_PREVIOUS
 
 from . import hba
 from .access import ACCESS_QUERY, READ_ONLY, judge_access
@@ -160,7 +159,7 @@ class Inspection:
         fallback_error = ""
         if server.is_marked(FALLBACK):
             error = read(f"{server.state_dir}/{FALLBACK}")
-            fallback_error = f"{STARTED_WITH_PREVIOUS.wording()} ({error})"
+            fallback_error = f"was started with its previous parameters ({error})"
             errors.append(fallback_error)
         elif pending or not server.previous_values.is_current():
             with contextlib.suppress(OSError):  # a full disk must not end the inspection

@@ -13,8 +13,6 @@ import zlib
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
-from pcsx.text.released_texts import STARTED_WITH_PREVIOUS
-
 _NODE_SPECIFIC: Final = (
     r"listen_addresses|cluster_name|.*_file|.*_director(y|ies)|.*_dir|krb_server_keyfile"
 )
@@ -57,14 +55,11 @@ def decode_reports(output: str) -> dict[str, ServerReport]:
     for node, value in attribute_values(output).items():
         try:
             fields = json.loads(value)
-            errors = [*map(str, fields["errors"])]
-            if "fallback_error" not in fields:  # from release 0.4
-                fields["fallback_error"] = next(filter(STARTED_WITH_PREVIOUS.matches, errors), "")
             reports[node] = ServerReport(
                 str(fields["applied"]),
                 str(fields["restarted"]),
                 [*map(str, fields["pending"])],
-                errors,
+                [*map(str, fields["errors"])],
                 dict(fields["files"]),
                 str(fields["fallback_error"]),
             )

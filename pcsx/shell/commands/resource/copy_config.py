@@ -140,8 +140,8 @@ class _CopyRun:
         if all(self._primitives.isdisjoint(report.get("configs", {})) for report in reports):
             raise Failed(
                 f"the configuration files of {self._id} are not compared, so none can be copied",
-                "pcsx compares those of enabled resources that are not cloned, once all nodes run "
-                "0.7.0. The meta attribute pcsx-compare-files adds paths.",
+                "pcsx compares those of enabled resources that are not cloned. The meta attribute "
+                "pcsx-compare-files adds paths.",
             )
 
     def _find_unreached(self, reports: Mapping[str, StartReport]) -> list[str]:

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import json
-
 import pytest
 
 from pcsx.services.postgresql.agent import hba, settings
@@ -127,14 +125,6 @@ def test_reports_show_differences_but_not_node_specific_ones():
     output = f'name="x" host="n2" value="{other.encode()}"\nname="x" host="n3" value="[]"\n'
     assert decode_reports(output) == {"n2": other}
     assert differences(own, other) == ["fsync", "pg_hba.conf", "work_mem"]
-
-
-def test_fallback_is_recognised_by_its_field_or_by_the_text_of_release_0_4():
-    error = "was started with its previous parameters (no library)"
-    released = {"applied": "1", "restarted": "", "pending": [], "errors": ["x", error], "files": {}}
-    values = {"n1": released, "n2": released | {"fallback_error": "x"}}
-    output = "".join(f'name="x" host="{n}" value="{json.dumps(v)}"\n' for n, v in values.items())
-    assert [report.fallback_error for report in decode_reports(output).values()] == [error, "x"]
 
 
 PHYSICAL = ReplicationSlot(False, False, "0/1", False, False)

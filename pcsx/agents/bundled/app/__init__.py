@@ -1,1 +1,0 @@
-"""Where releases up to 0.6.0 look for `pcsx.services.app.agent`."""

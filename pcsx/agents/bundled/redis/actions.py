@@ -1,7 +1,0 @@
-"""The former name of a module, for the fork server of 0.6.0."""
-
-import sys
-
-from pcsx.services.redis.agent import actions
-
-sys.modules[__name__] = actions
