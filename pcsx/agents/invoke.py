@@ -32,7 +32,7 @@ from pcsx.agents.types import (
 from pcsx.common.fence_kinds import is_plugin, is_sbd
 from pcsx.common.lean import dataclass
 from pcsx.services.app.config import Application, unit_name
-from pcsx.services.catalog import COMMAND_AGENTS
+from pcsx.services.catalog import COMMAND_AGENTS, KILL_PARAMETERS, KILLABLE_AGENTS
 from pcsx.text.redact import secrets_in
 
 Pairs = tuple[tuple[str, str], ...]
@@ -136,6 +136,15 @@ class Call:
     timeout_ms: int = 20_000
     traced: bool = False
     """Whether the agent writes each of its steps to stderr."""
+    is_kill: bool = False
+    """Whether this stop must end the resource at once, as a power cut would."""
+
+
+def is_killable(agent: tuple[str, str, str]) -> bool:
+    """Return whether *agent* has a stop that kills (`Call.is_kill`)."""
+    if agent[0] in ("systemd", "service"):
+        return unit_of(agent[2]).endswith((".service", ".timer"))
+    return agent in KILLABLE_AGENTS
 
 
 def invocation_of(
@@ -161,7 +170,7 @@ def invocation_of(
         env["PCSX_INIT_DIR"] = host.init_dir
         env["PCSX_TIMEOUT_MS"] = str(call.timeout_ms)
         script = f"{host.init_dir}/{call.agent[2]}" if call.agent[0] == "service" else ""
-        unit = UnitTask(unit_of(call.agent[2]), call.task, script)
+        unit = UnitTask(unit_of(call.agent[2]), call.task, script, is_kill=call.is_kill)
 
     hidden = hidden_values(dict(call.params), host, metadata)
     return Invocation(
@@ -178,7 +187,7 @@ def invocation_of(
 def _application_task(call: Call) -> UnitTask | None:
     """Return the task for the unit of an application; None if the agent itself has to run."""
     if call.task in ("stop", "monitor"):
-        return UnitTask(unit_name(call.resource), call.task)
+        return UnitTask(unit_name(call.resource), call.task, is_kill=call.is_kill)
     if call.task != "start":
         return None
     try:
@@ -354,6 +363,11 @@ def _ocf_environment(call: Call, host: Host) -> dict[str, str]:
         env.setdefault("OCF_CHECK_LEVEL", meta["OCF_CHECK_LEVEL"])
     for name, value in meta.items():
         env[f"OCF_RESKEY_CRM_meta_{name}"] = value
+
+    if call.is_kill:
+        env["PCSX_KILL"] = "1"
+        if parameter := KILL_PARAMETERS.get(call.agent):
+            env[f"OCF_RESKEY_{parameter}"] = "true"
 
     if call.traced:
         env["OCF_TRACE_RA"] = "1"

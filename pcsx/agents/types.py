@@ -12,13 +12,15 @@ class UnitTask:
     """An action (`start`, `stop`, `monitor`) on the systemd *unit*.
 
     If the program *script* exists, it is an init script that is used instead of the unit. A start
-    with a *definition* first creates the unit file with that text.
+    with a *definition* first creates the unit file with that text. A stop that *is_kill* does not
+    wait for the unit's processes to exit, but kills them.
     """
 
     unit: str
     task: str
     script: str = ""
     definition: str = ""
+    is_kill: bool = False
 
 
 @dataclass(frozen=True, slots=True)

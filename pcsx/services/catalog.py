@@ -133,6 +133,10 @@ GUEST_AGENTS: Final = _select(lambda agent: agent.is_guest)
 DATABASE_AGENTS: Final = _select(lambda agent: agent.is_database)
 AGENTS_WITH_PEERS: Final = _select(lambda agent: agent.connects_by_node_name)
 SELF_LIMITING_AGENTS: Final = _select(lambda agent: agent.limits_own_calls)
+KILLABLE_AGENTS: Final = _select(lambda agent: agent.is_killable)
+KILL_PARAMETERS: Final = {
+    agent.key: agent.kill_parameter for agent in AGENTS if agent.kill_parameter
+}
 COMMAND_AGENTS: Final = _select(lambda agent: agent.runs_command)
 SCHEDULED_AGENTS: Final = _select(lambda agent: agent.is_scheduled)
 CONTAINER_AGENTS: Final = {

@@ -89,6 +89,10 @@ class ServiceAgent(NamedTuple):
     """Whether its replicas need to resolve the names of the other nodes."""
     limits_own_calls: bool = False
     """Whether it has time limits of its own, so that a timeout shows that the host has stalled."""
+    is_killable: bool = False
+    """Whether its `stop` can end the service at once. It does so if `PCSX_KILL` is 1."""
+    kill_parameter: str = ""
+    """The parameter that makes a stock agent do that."""
     runs_command: bool = False
     """Whether its parameters are a command, for which the daemon creates a systemd unit."""
     founder_parameter: str = ""

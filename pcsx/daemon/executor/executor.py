@@ -79,6 +79,7 @@ from pcsx.daemon.executor.port import (
     StopAll,
 )
 from pcsx.daemon.executor.rejected_starts import RejectedStarts
+from pcsx.daemon.executor.stopping import Stopping
 from pcsx.daemon.executor.storage_waits import StorageWaits
 from pcsx.daemon.executor.throttle import BATCHES_MAX, SLOW_AFTER_MS
 from pcsx.daemon.executor.unprobed import probe as own_probe
@@ -86,7 +87,7 @@ from pcsx.daemon.state.make_record import record_of
 from pcsx.daemon.state.records import STARTS, ActionOrder, OpRecord, OrderId
 from pcsx.pe.probing.reprobe_scopes import PARTING, PURPOSE, SEARCH
 from pcsx.pe.transition import MOVES
-from pcsx.ring.port import Note
+from pcsx.ring.port import Note, Priority
 from pcsx.services.catalog import ADDRESS_AGENTS, LOCK_MANAGERS, SELF_LIMITING_AGENTS
 from pcsx.values import Now, Tick, count_of, earlier, parse_bool
 
@@ -177,6 +178,8 @@ class _Operation:
     """Whether it was withdrawn, while it was delayed or as a running recurring operation."""
     killed: bool = False
     """Whether the executor killed it, because all resources here must stop."""
+    is_kill: bool = False
+    """Whether it is a stop that kills its resource."""
     step: ActionOrder | None = None
     """The agent call that is running for *order*; see `Executor._calls_for`."""
     steps: list[ActionOrder] = field(default_factory=list)
@@ -201,13 +204,6 @@ class _Resource:
     """By task and interval."""
     cancels: list[ActionOrder] = field(default_factory=list)
     """Orders to cancel a recurring operation, acknowledged once its killed child has exited."""
-
-
-@dataclass(slots=True)
-class _Stopping:
-    event: StopAll
-    tried: set[str] = field(default_factory=set)
-    is_finished: bool = False
 
 
 _Timer = tuple[int, int, str, "_Operation | tuple[str, int]"]
@@ -280,15 +276,20 @@ class Executor:
         self._devices: dict[str, ActionOrder] = {}
         """The fence devices that are started here."""
 
-        self._stopping: _Stopping | None = None
+        self._stopping: Stopping | None = None
         """Set from `StopAll` until `Resume`. New orders are refused meanwhile."""
+        self._overtaken: set[int] = set()
+        """The killed children that have not exited, although their resource has moved on."""
 
     # --- queries ---
 
     @property
     def deadline_ms(self) -> int | None:
-        """Return when the next recurring operation is due, or a waiting one can begin."""
-        return earlier(self._next_timer_ms, self._next_slot_ms)
+        """Return when an operation is due, or a waiting one can begin."""
+        due_ms = earlier(self._next_timer_ms, self._next_slot_ms)
+        if self._stopping is None:
+            return due_ms
+        return earlier(due_ms, min((at_ms for at_ms, _ in self._planned_kills()), default=None))
 
     @property
     def _next_timer_ms(self) -> int | None:
@@ -390,6 +391,7 @@ class Executor:
                 effects = []
 
         self._fire_timers(now)
+        effects += self._kill_overdue(now)
         effects += self._start_ready(now)
         while (more := self._stop_next(now)) is not None:
             effects += more + self._start_ready(now)
@@ -611,6 +613,12 @@ class Executor:
         if len(self._by_child) < limit:
             return next(ready)
 
+        # The machine is reset unless all kills are done in a moment.
+        if self._stopping is not None:
+            for name in self._ready_one_off:
+                if self._resources[name].queue[0].is_kill:
+                    return name
+
         # All regular slots are taken. More operations may run, but never beyond the hard limit.
         batch_max = max(limit, PARALLEL)
         if len(self._by_child) >= (self.hard_limit or BATCHES_MAX * batch_max):
@@ -727,6 +735,7 @@ class Executor:
             order.interval_ms,
             order.timeout_ms,
             self.is_traced(order),
+            is_kill=operation.is_kill,
         )
         prepared = invocation_of(call, self.host, self._metadata.get(order.agent))
         if isinstance(prepared, Outcome) or _purpose_of(order) in _SEARCH_PURPOSES:
@@ -809,6 +818,7 @@ class Executor:
     # --- results ---
 
     def _on_child_exit(self, child: int, exit: Exit, now: Now) -> list[ExecutorEffect]:
+        self._overtaken.discard(child)
         name = self._by_child.pop(child, None)
         if name is None:
             return []
@@ -845,6 +855,11 @@ class Executor:
         outcome = self._adjust_for_missing_agent(order, outcome)
         if order.task == "monitor" and not order.interval_ms and outcome.rc == NOT_RUNNING:
             order = operation.step = operation.order  # nothing runs under any of the definitions
+
+        if outcome.rc != OK and self._can_kill_instead(operation):
+            # The kill has the last word. A failed stop in the history would get this node fenced.
+            self._mark_idle(name, resource)
+            return self._kill(order, now)
 
         if operation.killed and outcome.rc not in _EXPECTED_CODES and self._stopping is not None:
             # A killed operation has not failed, and a stop follows. So it must not raise the fail
@@ -1232,79 +1247,122 @@ class Executor:
         return effects
 
     def _stop_all(self, event: StopAll, now: Now) -> list[ExecutorEffect]:
-        if self._stopping is not None:
+        effects: list[ExecutorEffect] = []
+        if self._stopping is None:
+            self._stopping = Stopping(event)
+            text = f"stopping all resources that might be running here: {event.why}"
+            effects += [Note("executor", text), *self._abandon(event.why)]
+        else:
             # The stops are already running or done. If they are done, `AllStopped` is sent again.
-            first = self._stopping.event
-            self._stopping.event = replace(first, spared=first.spared & event.spared)
-            was_finished = self._stopping.is_finished
-            self._stopping.is_finished = False
-            return (
-                [Note("executor", f"stopping all resources: {event.why}")] if was_finished else []
-            )
-        self._stopping = _Stopping(event)
-        note = Note("executor", f"stopping all resources that might be running here: {event.why}")
-        abandoned = self._abandon(event.why)
+            if self._stopping.is_finished:
+                effects.append(Note("executor", f"stopping all resources: {event.why}"))
+            self._stopping.extend(event)
+
         for order in event.unprobed:
-            self._calls += 1
-            probe = replace(order, term=self.term)
-            self._enqueue(order.resource, _Operation(probe, self._calls, now.ms))
-        return [note, *abandoned]
+            if order.resource not in self._stopping.probed:
+                self._stopping.probed.add(order.resource)
+                self._calls += 1
+                probe = replace(order, term=self.term)
+                self._enqueue(order.resource, _Operation(probe, self._calls, now.ms))
+        return effects
 
     def _stop_next(self, now: Now) -> list[ExecutorEffect] | None:
         """Queue the next stops of `StopAll`, or report its end; return None if nothing is due.
 
-        Each resource is tried once. One whose stop fails stays active, and is reported as failed.
+        A resource whose stop fails stays active, and is reported as failed.
         """
         stopping = self._stopping
         if stopping is None or stopping.is_finished:
             return None
 
-        to_stop = [name for name in self._active if name not in stopping.event.spared]
-        untried = [name for name in to_stop if name not in stopping.tried]
-        if untried and stopping.event.before is not None:
-            ready = [name for name in untried if not self._waits_for_stops(name, stopping)]
-            if not ready and self.idle:
-                ready = untried  # they wait for each other in a cycle
-        elif not self.idle:
-            return None
-        else:
-            ready = untried[-1:]  # one at a time, the last started first
-
-        if not untried:
-            if not self.idle:
-                return None
-            stopping.is_finished = True
-            return [AllStopped(tuple(sorted(to_stop)))]
-
-        for name in ready:
-            self._queue_stop(name, stopping, now)
-        return [] if ready else None
-
-    def _waits_for_stops(self, name: str, stopping: _Stopping) -> bool:
-        """Return whether *name* is being stopped, or another resource here must stop before it."""
-        running = self._resources.get(name, _Resource()).running
-        # A second stop would run beside the stops of the resources that this one depends on.
-        if running is not None and running.order.task == "stop":
-            return True
-        base = _primitive_id(name)
-        predecessors = {first for first, second in stopping.event.before or () if second == base}
-        return any(
-            _primitive_id(other) in predecessors
-            and (other not in stopping.tried or self._is_busy(other))
-            for other in self._active
-            if other not in stopping.event.spared
+        is_idle = self.idle
+        ready = stopping.ready_to_stop(
+            self._active,
+            being_stopped={
+                op.order.resource for op in self._running_one_offs() if op.order.task == "stop"
+            },
+            is_busy=self._is_busy,
+            is_idle=is_idle,
         )
+        for name in ready:
+            stopping.tried.add(name)
+            self._queue_own(self._active[name], "stop", stopping.timeout_ms(name), now)
+        if ready:
+            return []
+
+        # A killed agent that is blocked in the kernel may yet complete a mount, for example.
+        if not is_idle or self._overtaken:
+            return None
+
+        stopping.is_finished = True
+        return [AllStopped(tuple(sorted(self._active.keys() - stopping.event.spared)))]
 
     def _is_busy(self, name: str) -> bool:
         resource = self._resources.get(name)
         return resource is not None and bool(resource.running or resource.queue)
 
-    def _queue_stop(self, name: str, stopping: _Stopping, now: Now) -> None:
-        stopping.tried.add(name)
-        limit_ms = dict(stopping.event.limits).get(_primitive_id(name), stopping.event.timeout_ms)
-        self._queue_own(self._active[name], "stop", limit_ms, now)
+    def _planned_kills(self) -> list[tuple[int, ActionOrder]]:
+        """Return when each resource that may be running is killed, with its last order."""
+        stopping = self._stopping
+        if stopping is None or stopping.is_finished or stopping.event.kill_at_ms is None:
+            return []
 
-    def _queue_own(self, last: ActionOrder, task: str, timeout_ms: int, now: Now) -> None:
+        starting = {
+            operation.order.resource: operation.order
+            for operation in self._running_one_offs()
+            if operation.order.task in STARTS
+        }
+        return [
+            (at_ms, order)
+            for order in (starting | self._active).values()
+            if (at_ms := stopping.kill_time_ms(order)) is not None
+        ]
+
+    def _kill_overdue(self, now: Now) -> list[ExecutorEffect]:
+        effects: list[ExecutorEffect] = []
+        for at_ms, order in self._planned_kills():
+            if at_ms <= now.ms:
+                effects += self._kill(order, now)
+        return effects
+
+    def _can_kill_instead(self, operation: _Operation) -> bool:
+        """Return whether *operation* is an ordinary stop of `StopAll` that a kill can follow."""
+        order = operation.order
+        if self._stopping is None or order.task != "stop" or order.transition >= 0:
+            return False
+        return self._stopping.kill_time_ms(order) is not None
+
+    def _kill(self, last: ActionOrder, now: Now) -> list[ExecutorEffect]:
+        """Replace all operations of the resource of the *last* order with a stop that kills."""
+        stopping = self._stopping
+        assert stopping is not None
+        name = last.resource
+        stopping.tried.add(name)
+        stopping.killed.add(name)
+        self._active.setdefault(name, last)
+
+        resource = self._resources.setdefault(name, _Resource())
+        resource.queue.clear()
+        effects: list[ExecutorEffect] = [Note("executor", f"killing {name}", Priority.WARNING)]
+
+        # Do not wait for the running call. Suspended storage can block it until the kill is done.
+        if (running := resource.running) is not None:
+            del self._by_child[running.child]
+            self._overtaken.add(running.child)
+            effects.append(Kill(running.child))
+            if running.recurring is None and running.order.transition >= 0:
+                refusal = OrderRefused(running.order, stopping.event.why)
+                effects.append(self._remember_answer(running.order, refusal))
+            effects += [self._remember_answer(o, Cancelled(o)) for o in resource.cancels]
+            resource.cancels = []
+            self._mark_idle(name, resource)
+
+        self._queue_own(last, "stop", stopping.timeout_ms(name), now, is_kill=True)
+        return effects
+
+    def _queue_own(
+        self, last: ActionOrder, task: str, timeout_ms: int, now: Now, *, is_kill: bool = False
+    ) -> None:
         """Queue a *task* that no DC has ordered, for the resource of the *last* order."""
         order = replace(
             last,
@@ -1318,7 +1376,7 @@ class Executor:
             target_rc=None,
         )
         self._calls += 1
-        self._enqueue(order.resource, _Operation(order, self._calls, now.ms))
+        self._enqueue(order.resource, _Operation(order, self._calls, now.ms, is_kill=is_kill))
 
 
 def _as_in_flight(name: str, operation: _Operation, now: Now, *, waiting: bool) -> InFlight:
@@ -1341,11 +1399,6 @@ def _is_ignored(order: ActionOrder) -> bool:
 def _lasting_params(params: Pairs) -> Pairs:
     """Return *params* without parameters that are meant for one operation only."""
     return tuple(pair for pair in params if pair[0] != _CHECK_LEVEL_PARAM)
-
-
-def _primitive_id(name: str) -> str:
-    """Return the primitive of the instance *name*."""
-    return name.partition(":")[0]
 
 
 def _meta_number(order: ActionOrder, name: str) -> int:

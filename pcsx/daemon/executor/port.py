@@ -51,6 +51,8 @@ class StopAll:
       *before*, resources are stopped one by one, the last started first.
     - The probes in *unprobed* run first, because an earlier daemon may have left resources running.
     - The resources in *spared* are not stopped, unless a later `StopAll` omits them.
+    - With *kill_at_ms*, the virtual IPs are stopped first. At that time, each resource that can be
+      killed and has not stopped is killed.
 
     `AllStopped` reports the end.
     """
@@ -61,6 +63,7 @@ class StopAll:
     before: tuple[tuple[str, str], ...] | None = None
     unprobed: tuple[ActionOrder, ...] = ()
     spared: frozenset[str] = frozenset()
+    kill_at_ms: int | None = None
 
 
 @dataclass(frozen=True, slots=True)

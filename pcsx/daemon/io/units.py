@@ -51,6 +51,8 @@ ORDER: Final = f"[Unit]\nBefore={PCSX_UNIT}\n"
 
 RUNNING: Final = frozenset(("active", "reloading", "refreshing"))
 CHANGING: Final = frozenset(("activating", "deactivating", "maintenance"))
+_AWAITING_EXIT: Final = frozenset(("stop-sigterm", "final-sigterm"))
+"""Values of `SubState` in which systemd has signalled a service, and waits for its processes."""
 _NO_UNIT_ERRORS: Final = ("NoSuchUnit", "LoadFailed", "InvalidName", "UnitMasked", "BadUnitSetting")
 _UNUSABLE: Final = frozenset(("not-found", "error", "masked", "bad-setting"))
 """Values of `LoadState` for a unit that cannot be started.
@@ -65,6 +67,7 @@ RECOVERY_S: Final = 2.0
 """How long a crashed unit keeps its files, which spares its restart two reloads of the manager."""
 POLL_S: Final = 0.1
 """Interval in seconds between checks of a unit that is changing."""
+KILL_INTERVAL_S: Final = 0.05
 SHUTDOWN_POLL_S: Final = 1.0
 """Interval in seconds between checks, during a stop, whether systemd is stopping this daemon."""
 FIRST_CONNECTION_S: Final = 5.0
@@ -199,6 +202,8 @@ class Units:
                 match unit_task.task:
                     case "start":
                         return await self._start(bus, unit_task.unit, unit_task.definition)
+                    case "stop" if unit_task.is_kill:
+                        return await self._kill(bus, unit_task.unit)
                     case "stop":
                         code, reason = await self._stop(bus, unit_task.unit)
                         if code == OK and unit_task.unit.endswith(".timer"):
@@ -278,6 +283,34 @@ class Units:
 
         self._begin_task(self._remove_files(bus, unit, RECOVERY_S if has_crashed else 0))
         return OK, ""
+
+    async def _kill(self, bus: Bus, unit: str) -> tuple[int, str]:
+        """Stop *unit* without giving its processes any time to exit."""
+        if unit.endswith(".timer"):
+            code, reason = await self._stop(bus, unit)
+            if code == OK:
+                await self._end_timer_job(bus, unit, self._clock_ms(), timeout_ms=0)
+            return code, reason
+
+        killer = self._begin_task(self._kill_repeatedly(bus, unit))
+        try:
+            return await self._stop(bus, unit)
+        finally:
+            killer.cancel()
+
+    async def _kill_repeatedly(self, bus: Bus, unit: str) -> None:
+        """Send SIGKILL to the processes of the service *unit*, until this task is cancelled."""
+        while True:
+            with contextlib.suppress(DbusError, Disconnected):  # the result of the stop decides
+                path = await self._load_unit(bus, unit)
+
+                # Spare `ExecStop=`. It may be all that ends a container or a kernel thread, and
+                # the unit would count as stopped without it.
+                awaits_exit = await bus.property(path, UNIT, "SubState") in _AWAITING_EXIT
+                whom = "all" if awaits_exit else "main"
+                arguments = (unit, whom, int(signal.SIGKILL))
+                await bus.call(MANAGER_PATH, MANAGER, "KillUnit", "ssi", *arguments)
+            await asyncio.sleep(KILL_INTERVAL_S)
 
     async def _end_timer_job(self, bus: Bus, timer: str, began_ms: int, timeout_ms: int) -> None:
         """End the service that the stopped *timer* has started, or the next node would overlap it.

@@ -13,6 +13,7 @@ SERVICE: Final = ServiceDescription(
             provides=Provides.ANYTHING,
             is_found_by_id=True,
             program="agent/__main__.py",
+            is_killable=True,
             runs_command=True,
         ),
     ),

@@ -33,6 +33,11 @@ def _found_by_id(type_: str, unless: str = "", *, keeps_data: bool = False) -> S
     )
 
 
+def _container(type_: str) -> ServiceAgent:
+    agent = _found_by_id(type_, unless="name")
+    return agent._replace(is_killable=True, kill_parameter="force_kill")
+
+
 _STORAGE: Final = (
     _stateful("ocf:heartbeat:LVM", Provides.STORAGE),
     _stateful("ocf:heartbeat:LVM-activate", Provides.STORAGE),
@@ -102,14 +107,14 @@ _FOUND_BY_ID: Final = (
     _found_by_id("Pure-FTPd", unless="pidfile"),
     _found_by_id("anything", unless="pidfile"),
     _found_by_id("azure-lb"),
-    _found_by_id("docker", unless="name"),
+    _container("docker"),
     _found_by_id("gcp-ilb"),
     _found_by_id("jboss", unless="resource_name"),
     _found_by_id("kamailio", unless="pidfile"),
     _found_by_id("mysql-proxy", unless="pidfile"),
-    _found_by_id("podman", unless="name"),
+    _container("podman"),
     _found_by_id("pound", unless="name"),
-    _found_by_id("rkt", unless="name"),
+    _container("rkt"),
     _found_by_id("varnish", unless="name"),
 )
 

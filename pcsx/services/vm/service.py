@@ -11,6 +11,8 @@ _STOCK: Final = ServiceAgent(
     provides=Provides.ANYTHING,
     is_found_by_id=False,
     is_guest=True,
+    is_killable=True,
+    kill_parameter="force_stop",
 )
 _BUNDLED: Final = ServiceAgent(
     "ocf:pcsx:vm",

@@ -90,6 +90,7 @@ class FakeManager:
         self.ends: dict[str, str] = {}
         """The state that a unit comes to when it is stopped, where it is not inactive."""
         self.processes: dict[str, list[tuple[str, int, str]]] = {}
+        self.sub_state = "start"
         self._writers: list[asyncio.StreamWriter] = []
         self._jobs = 0
         self.refusals = 0
@@ -172,7 +173,7 @@ class FakeManager:
                     "LoadState": self.loads.get(unit or "", "loaded" if unit else "not-found"),
                     "DropInPaths": self._drop_ins.get(unit or "", []),
                     "KillMode": "control-group",
-                    "SubState": "start",
+                    "SubState": self.sub_state,
                     "Unit": (unit or "").replace(".timer", ".service"),
                     "ActiveState": self.units.get(unit or "", "inactive"),
                     "ExecMainStatus": 3 if unit in self.fails else 0,
@@ -211,6 +212,10 @@ class FakeManager:
             case "Reload":
                 for unit in self.units:
                     self._read_drop_ins(unit)
+                reply()
+            case "KillUnit":
+                if body[1] == "all" and self.units[body[0]] == "deactivating":
+                    self.change(body[0], "failed")
                 reply()
             case "Ping":
                 reply()

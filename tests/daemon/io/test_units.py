@@ -370,3 +370,20 @@ def test_where_no_manager_answers_or_a_script_is_there_a_program_is_run(tmp_path
         assert rig.manager.calls == []
 
     with_rig(tmp_path, body, web="inactive")
+
+
+def test_killing_stop_spares_the_stop_command_and_then_kills_all_processes(tmp_path: Path):
+    async def body(rig: Rig) -> None:
+        manager = rig.manager
+        manager.ends["web.service"] = "deactivating"
+        manager.sub_state = "stop"
+        task = UnitTask("web.service", "stop", is_kill=True)
+        rig.units.spawn(1, Invocation(("helper",), (), b"", 20_000, task))
+
+        await until(lambda: manager.calls.count(("KillUnit", "web.service", "main", "9")) > 1)
+        assert ("KillUnit", "web.service", "all", "9") not in manager.calls
+
+        manager.sub_state = "stop-sigterm"
+        assert (await rig.exits.get()).code == 0
+
+    with_rig(tmp_path, body, web="active")
