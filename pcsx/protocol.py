@@ -387,6 +387,8 @@ class ClusterSetup(Request["SetupReply"], do="setup"):
     needs_watchdog: bool = False
     """Create nothing unless every node has a watchdog. This does not arm them."""
     allows_softdog: bool = False
+    detects_guests: bool = False
+    """Use the profile `vm` instead of *profile* if a node is a virtual machine."""
 
 
 class SetupAnswer(Request[dict[str, object]], do="setup-answer"):

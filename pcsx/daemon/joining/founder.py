@@ -60,6 +60,7 @@ from pcsx.daemon.joining.survey import (
     check_request,
     check_surveys,
     check_watchdogs,
+    choose_profile,
     choose_suite,
     in_a_cluster,
 )
@@ -636,6 +637,7 @@ class Founder:
         # Choose the suite from the authenticated replies, not from the suites of the channels:
         # anybody on the network can make a handshake fail, and so force a fallback.
         suite = choose_suite(self.request, surveys.values())
+        profile, profile_reason = choose_profile(self.request, surveys)
         nodes = tuple(
             RingNode(id, NodeName(name), tuple(peer.addresses), surveys[name].keys[suite])
             for id, (name, peer) in enumerate(self._peers.items(), 1)
@@ -645,7 +647,7 @@ class Founder:
             name=self.request.name,
             lineage=int.from_bytes(self._credentials.entropy(LINEAGE_BYTES), "big"),
             nodes=nodes,
-            profile=self.request.profile,
+            profile=profile,
             level=first_level(
                 self.me.features, (p.survey.features for p in self._peers.values() if p.survey)
             ),
@@ -672,6 +674,9 @@ class Founder:
         lines = [ProgressLine("adopt", "sending the keys to each node")]
         if suite is CipherSuite.FIPS:
             lines.insert(0, ProgressLine("adopt", f"using the cipher suite {suite}"))
+        if profile_reason:
+            text = f"using the timing profile {profile}, because {profile_reason}"
+            lines.insert(0, ProgressLine("adopt", text))
         return [*lines, *self._adopt([first])]
 
     # --- adopt, ignite, await ---------------------------------------------------------------------

@@ -16,7 +16,7 @@ from pcsx.daemon.joining.acceptor import ClusterAdoption, ConnectionAcceptor
 from pcsx.daemon.joining.founder import Founder
 from pcsx.daemon.joining.outcomes import Outcome, ProgressLine, SetupFailed, SetupSucceeded
 from pcsx.daemon.joining.ring_wait import RingWait
-from pcsx.daemon.joining.survey import adopted_by_another, is_numeric
+from pcsx.daemon.joining.survey import GUEST_PROFILE, adopted_by_another, is_numeric
 from pcsx.errors import Failed
 from pcsx.protocol import ClusterSetup
 from pcsx.ring.config import RingConfig
@@ -165,7 +165,11 @@ def matches_request(request: ClusterSetup, config: RingConfig) -> bool:
     """Return whether *config* has the name, profile, nodes and numeric addresses of *request*."""
     hosts = {str(node.name): [address.host for address in node.addresses] for node in config.nodes}
     names = sorted(node.name for node in request.nodes)
-    if (config.name, config.profile, sorted(hosts)) != (request.name, request.profile, names):
+    if (config.name, sorted(hosts)) != (request.name, names):
+        return False
+
+    has_found_guests = request.detects_guests and config.profile == GUEST_PROFILE
+    if config.profile != request.profile and not has_found_guests:
         return False
     if request.cipher not in ("", config.suite):
         return False

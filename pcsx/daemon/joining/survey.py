@@ -25,9 +25,11 @@ from pcsx.ring.cipher_suites import CipherSuite
 from pcsx.ring.config import MAX_NODES, PROFILES, Address
 from pcsx.ring.feature_levels import FEATURES, Range
 from pcsx.text.json_input import natural
+from pcsx.text.listing import listed
 from pcsx.text.typed_json import decode
 from pcsx.values import split_address
 
+GUEST_PROFILE: Final = "vm"
 SKEW_WARN_MS: Final = 1_000
 SKEW_REFUSE_MS: Final = 60_000
 _NAME: Final = re.compile(r"[A-Za-z0-9](?:[A-Za-z0-9_.-]{0,62})")
@@ -164,6 +166,20 @@ def choose_suite(request: ClusterSetup, surveys: Iterable[Survey]) -> CipherSuit
     if request.cipher:
         return CipherSuite(request.cipher)
     return CipherSuite.FIPS if any(survey.is_fips for survey in surveys) else CipherSuite.DEFAULT
+
+
+def choose_profile(request: ClusterSetup, surveys: Mapping[str, Survey]) -> tuple[str, str]:
+    """Return the new cluster's timing profile, and why it was chosen; "" if it was requested."""
+    if not request.detects_guests:
+        return request.profile, ""
+
+    # One guest is enough: with a shorter timeout, each pause of it would cause a failover.
+    guests = [name for name in sorted(surveys) if (surveys[name].hardware or {}).get("is_virtual")]
+    if not guests:
+        return request.profile, "no node is a virtual machine"
+    if len(guests) == 1:
+        return GUEST_PROFILE, f"{guests[0]} is a virtual machine"
+    return GUEST_PROFILE, f"{listed(guests)} are virtual machines"
 
 
 def _lacks_suite(name: str, suite: CipherSuite) -> Finding:

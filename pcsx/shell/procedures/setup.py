@@ -30,14 +30,21 @@ COLLECT_CODES_S: Final = 0.5
 
 
 def create_cluster(
-    run: Run, name: str, nodes: tuple[SetupNode, ...], *, beside: bool = False
+    run: Run,
+    name: str,
+    nodes: tuple[SetupNode, ...],
+    *,
+    beside: bool = False,
+    detects_guests: bool = False,
 ) -> SetupReply:
     """Ask the local daemon to create the cluster *name* from *nodes*, and print the progress.
 
-    With *beside*, Pacemaker may still be running on the nodes, as during a takeover.
+    With *beside*, Pacemaker may still be running on the nodes, as during a takeover. With
+    *detects_guests*, virtual machines get their own timing profile.
     """
     began = time.monotonic()
-    answer = _run_setup(run, connect(run), _setup_request(run, name, nodes, beside=beside))
+    request = _setup_request(run, name, nodes, beside=beside)
+    answer = _run_setup(run, connect(run), replace(request, detects_guests=detects_guests))
     run.mark_changed_if(not answer.get("by_another"))
     run.give(answer)
     names = " ".join(answer["nodes"])

@@ -6,7 +6,9 @@ from dataclasses import replace
 
 import pytest
 
+from pcsx.daemon.joining.shared_setup import matches_request
 from pcsx.errors import PcsxError
+from pcsx.protocol import ClusterSetup, SetupNode
 from tests.daemon.joining.setup_network import SetupNetwork
 
 
@@ -381,3 +383,44 @@ def test_setup_with_a_node_before_the_last_release_is_refused(old, message, monk
         monkeypatch.setattr("pcsx.daemon.joining.survey.FEATURES", (5, 6))
     network.found()
     assert message in str(network.error.to_json()) and network.as_it_was()
+
+
+# --- the timing profile ---------------------------------------------------------------------------
+
+
+def network_with_guests(*guests: str) -> SetupNetwork:
+    network = create_network()
+    for name in guests:
+        own = network.machines[name].own
+        own.me = replace(own.me, hardware={"is_virtual": True})
+    return network
+
+
+@pytest.mark.parametrize(
+    ("guests", "profile", "reason"),
+    [
+        (("n1", "n2", "n3"), "vm", "n1, n2 and n3 are virtual machines"),
+        (("n3",), "vm", "n3 is a virtual machine"),
+        ((), "standard", "no node is a virtual machine"),
+    ],
+)
+def test_setup_chooses_the_profile_by_what_the_nodes_report(guests, profile, reason):
+    network = network_with_guests(*guests)
+    network.found(detects_guests=True)
+    network.stand()
+    config = network.founded.config
+    assert config.profile == profile
+    assert any(f"timing profile {profile}, because {reason}" in line for line in network.lines)
+
+    # The same command on another node has this cluster as its result.
+    nodes = tuple(SetupNode(name) for name in network.machines)
+    assert matches_request(ClusterSetup("web", nodes, detects_guests=True), config)
+    assert matches_request(ClusterSetup("web", nodes), config) == (profile == "standard")
+
+
+def test_guests_get_the_profile_that_was_requested():
+    network = network_with_guests("n1", "n2", "n3")
+    network.found(profile="fast")
+    network.stand()
+    assert network.founded.config.profile == "fast"
+    assert not any("timing profile" in line for line in network.lines)

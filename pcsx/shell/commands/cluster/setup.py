@@ -35,7 +35,10 @@ OPTIONS: Final = {
     "cloud=PROVIDER": (
         "Fence nodes and move addresses through this provider's API: hetzner (experimental)."
     ),
-    "profile": "The timing profile for failure detection: fast, standard, vm or wan.",
+    "profile": (
+        "The timing profile for failure detection: fast, standard, vm or wan. Unless you set a "
+        "timeout, the default is vm if any node is a virtual machine, and otherwise standard."
+    ),
     "failure-timeout=TIME": (
         "How long a node can miss heartbeats before it is considered lost, such as 30s in a cloud."
     ),
@@ -119,8 +122,11 @@ def _create_cluster(run: Run, wanted: corosync_conf.Setup) -> None:
     if timeout := run.option("failure-timeout"):
         wanted = replace(wanted, quorum={**wanted.quorum, FAILURE_TIMEOUT: timeout})
 
-    # Corosync's token timeout becomes the failure timeout, unless that is given.
     has_timeout = FAILURE_TIMEOUT in wanted.quorum
+    has_token = any(key in wanted.totem for key in TOKEN_KEYS)
+    has_timers = has_timeout or has_token or "profile" in wanted.quorum or run.option("profile")
+
+    # Corosync's token timeout becomes the failure timeout, unless that is given.
     token_ms = 0 if has_timeout else token_timeout_ms(wanted.totem, len(wanted.nodes))
     if token_ms:
         ignored = {key: value for key, value in wanted.totem.items() if key not in TOKEN_KEYS}
@@ -140,7 +146,7 @@ def _create_cluster(run: Run, wanted: corosync_conf.Setup) -> None:
             hint = f"Run the setup without --fencing. {NEEDS_WITNESS.hint}"
             run.judge([replace(NEEDS_WITNESS, hint=hint)])
         nodes = tuple(SetupNode(name, tuple(addresses)) for name, addresses in wanted.nodes)
-        create_cluster(run, wanted.name, nodes)
+        create_cluster(run, wanted.name, nodes, detects_guests=not has_timers)
         if wanted.quorum:
             pairs = tuple(sorted(wanted.quorum.items()))
             Client(timeout_s=run.request_timeout_s).call(QuorumUpdate(pairs))

@@ -54,6 +54,7 @@ options:
   profile:
     description:
       - The timing profile of a new cluster.
+      - The default is V(vm) if any node is a virtual machine, and otherwise V(standard).
     type: str
     choices: [fast, standard, vm, wan]
   force:

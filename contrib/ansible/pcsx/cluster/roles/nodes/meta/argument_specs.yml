@@ -17,7 +17,7 @@ argument_specs:
         description: This host's cluster address, or a list with one address for each link.
         type: raw
       pcsx_profile:
-        description: The timing profile of a new cluster.
+        description: The timing profile of a new cluster. If it is empty, the setup chooses one.
         type: str
-        choices: [fast, standard, vm, wan]
+        choices: ["", fast, standard, vm, wan]
         default: standard

@@ -21,7 +21,7 @@
     nodes: >-
       {{ dict(ansible_play_hosts | map('extract', hostvars, ['pcsx_nodes_info', 'name'])
          | zip(ansible_play_hosts | map('extract', hostvars, 'pcsx_nodes_address'))) }}
-    profile: "{{ pcsx_profile }}"
+    profile: "{{ pcsx_profile | default(omit, true) }}"
   run_once: true
   when: not pcsx_nodes_members
 
