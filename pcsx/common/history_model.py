@@ -51,6 +51,7 @@ class EventTask(_ExtensibleEnum):
     LOST = "lost"  # node
     LEFT = "left"
     ONLINE = "online"
+    LEASE_EXPIRED = "lease-expired"
     MONITOR = "monitor"  # failure
     MIGRATE_FROM = "migrate_from"
     START = "start"  # decision

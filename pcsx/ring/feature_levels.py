@@ -24,6 +24,9 @@ Range = tuple[int, int]
 FEATURES: Final[Range] = (OLDEST_LEVEL, 8)
 """The levels that this release speaks."""
 
+LEASE_EVENTS: Final = 8
+"""The history records that a lost node's lease has expired, instead of a fencing by watchdog."""
+
 
 def speaks(features: Range, level: int) -> bool:
     """Return whether *level* is within the range *features*."""

@@ -38,6 +38,8 @@ def describe_fencing(fencing: FencingSummary, name: str) -> str:
     """
     is_in_progress = _is_in_progress(fencing, name)
     failed = _failure_of(fencing, name)
+    if awaits_lease(fencing, name):
+        return "The cluster is waiting for its lease to expire."
     if failed is None:
         return "Fencing is in progress." if is_in_progress else ""
     times = "once" if failed["times"] == 1 else f"{failed['times']} times"
@@ -52,6 +54,14 @@ def _failure_of(fencing: FencingSummary, name: str) -> FailedFencing | None:
 
 def _is_in_progress(fencing: FencingSummary, name: str) -> bool:
     return any(case["target"] == name for case in fencing.get("open", ()))
+
+
+def awaits_lease(fencing: FencingSummary, name: str) -> bool:
+    """Return whether the lost node *name* is not being fenced, because its lease will expire."""
+    # After a failure, an open case is a retry for a node whose watchdog is not trusted.
+    return _failure_of(fencing, name) is None and any(
+        case["target"] == name and case.get("is_lease_wait") for case in fencing.get("open", ())
+    )
 
 
 def _solo_without(fencing: FencingSummary, name: str) -> SoloNode | None:
@@ -125,6 +135,13 @@ def unclean_problem(node: StatusNode, status: Status) -> Problem:
     """Report that *node* must be fenced, and why it has not been."""
     name = node["name"]
     cluster = status["cluster"]
+    if awaits_lease(cluster["fencing"], name):
+        text = (
+            f"Node {name} is {node['state']}: its resources will start elsewhere once its lease "
+            "has expired."
+        )
+        return new_problem(kinds.NODE_UNCLEAN, text, nodes=[name])
+
     is_managing = not status["resources"] or _has_managed(status["resources"])
     hold = fencing_hold_reason(is_maintenance=cluster["maintenance"], is_managing=is_managing)
     explanation = fencing_explanation(cluster["fencing"], name, hold, is_online=node["online"])

@@ -47,6 +47,8 @@ class FencingCase(TypedDict):
     began_s: int
     ended_s: int
     took_ms: int
+    is_lease_wait: NotRequired[bool]
+    """Whether the cluster only waits until the lost node's lease expires. The node may stay up."""
 
 
 class FailedFencing(FencingCase):

@@ -18,7 +18,11 @@ def events(cases: Sequence[FencingCase], *, whole: bool) -> list[FencingCase]:
 
     Unless *whole* is true, return only the newest for each target, action and result.
     """
-    executed = [case for case in reversed(cases) if case["verdict"] != "void"]
+    executed = [
+        case
+        for case in reversed(cases)
+        if case["verdict"] != "void" and not case.get("is_lease_wait")
+    ]
     newest: dict[tuple[str, str, str], FencingCase] = {}
     for case in executed:
         newest.setdefault((case["target"], case["action"], case["verdict"]), case)

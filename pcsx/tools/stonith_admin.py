@@ -33,7 +33,7 @@ def _target(call: ToolCall, name: str) -> str:
 
 def _successful_fencings(call: ToolCall, target: str) -> list[FencingCase]:
     """Return the successful fencing actions against *target*, oldest first."""
-    cases = call.live.fencings()
+    cases = [case for case in call.live.fencings() if not case.get("is_lease_wait")]
     return [case for case in cases if case["target"] == target and case["verdict"] == "done"]
 
 

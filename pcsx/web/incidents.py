@@ -151,7 +151,7 @@ def incidents_in(events: Iterable[EventJson]) -> list[Incident]:
             restarted.pop(name, None)  # a later start does not belong to that outage
         elif node in by_lost_node and (
             event["kind"] == EventKind.FENCING
-            or event["task"] in (EventTask.FENCE, EventTask.ONLINE)
+            or event["task"] in (EventTask.FENCE, EventTask.LEASE_EXPIRED, EventTask.ONLINE)
         ):
             by_lost_node[node].events.append(event)
             if event["task"] == EventTask.ONLINE:
@@ -265,6 +265,8 @@ def _node_steps(incident: Incident) -> Iterator[tuple[int, str, str]]:
         elif task == EventTask.DONE:
             is_confirmed = event["source"] == released_texts.MANUAL_DEVICE
             yield at_ms, "off", event["reason"] if is_confirmed else f"{node} is fenced"
+        elif task == EventTask.LEASE_EXPIRED:
+            yield at_ms, "expired", event["text"]
         elif event["kind"] == EventKind.FENCING:
             yield at_ms, "lost", event["text"]
         elif task == EventTask.ONLINE:

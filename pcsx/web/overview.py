@@ -19,6 +19,7 @@ from collections.abc import Iterable, Sequence
 from typing import Final
 
 from pcsx.common.problems import Problem
+from pcsx.status.fencing_status import awaits_lease
 from pcsx.status.model import (
     FencingSummary,
     Status,
@@ -135,6 +136,8 @@ def _phase(node: StatusNode, fencing: FencingSummary) -> str:
         return "standby" if node["standby"] else "maintenance" if node["maintenance"] else "online"
     if node.get("why") == "heard":
         return "heard"
+    if awaits_lease(fencing, node["name"]):
+        return "lost"
     if any(case["target"] == node["name"] for case in fencing.get("open", ())):
         return "fencing"
     if node["unclean"] or node["lost"]:

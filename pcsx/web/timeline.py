@@ -52,7 +52,9 @@ def timeline_of(
     """
     items = [_command_item(records, trials) for records in ChangeHistory(changes).commands()]
     items += [
-        _fencing_item(fencing) for fencing in fencings if fencing["began_s"] * 1000 < since_ms
+        _fencing_item(fencing)
+        for fencing in fencings
+        if fencing["began_s"] * 1000 < since_ms and not fencing.get("is_lease_wait")
     ]
     return newest_first(items)
 

@@ -9,7 +9,7 @@ import re
 from functools import lru_cache
 from typing import Final
 
-from pcsx.cib.nodes.fencing import Device
+from pcsx.cib.nodes.fencing import Device, Devices
 
 SEPARATORS: Final = re.compile(r"[\s,;]+")
 
@@ -33,6 +33,16 @@ def is_configured_for(device: Device, target: str) -> bool | None:
         case "" | "dynamic-list" | "status":
             return None
     return False
+
+
+def covering(name: str, devices: Devices) -> list[Device]:
+    """Return the fence devices that may cover the node *name*, according to the configuration."""
+    return [device for device in devices.devices if is_configured_for(device, name) is not False]
+
+
+def has_only_watchdog(name: str, devices: Devices) -> bool:
+    """Return whether the cluster relies on the watchdog of the member *name*, and has no device."""
+    return bool(devices.watchdog_ms(name)) and not covering(name, devices)
 
 
 @lru_cache(maxsize=256)

@@ -16,6 +16,7 @@ from pcsx.daemon.effects import Effect
 from pcsx.daemon.events import ChildExited
 from pcsx.daemon.executor import alerts
 from pcsx.daemon.executor.alerts import Alerts
+from pcsx.daemon.fencing.lease_cases import is_expired_lease
 from pcsx.daemon.history.operation_events import recorded
 from pcsx.daemon.ports.own_report import OwnReport
 from pcsx.daemon.ports.part import (
@@ -162,6 +163,9 @@ class AlertEvents(MemberPart):
         case = self._cluster_state.ledger.fencings.get(ended.case)
         if case is None or not self.is_cluster_reporter or case.verdict == "void":
             return []
+        if is_expired_lease(case):
+            return []  # the node may have stayed up, and its loss has had an alert
+
         names = {node.id: str(node.name) for node in self._cluster_state.config.nodes}
         event = alerts.fence_event(
             names.get(case.target, str(case.target)),

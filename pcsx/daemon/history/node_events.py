@@ -18,6 +18,7 @@ from typing import Final, NamedTuple
 
 from pcsx.cib.nodes.remote import NodeKind
 from pcsx.common.history_model import EventKind, EventTask
+from pcsx.daemon.fencing.lease_cases import LeaseCases
 from pcsx.daemon.history.operation_events import recorded
 from pcsx.daemon.state.broken_standbys import StandbyFailed
 from pcsx.daemon.state.cluster_state import ClusterState
@@ -25,6 +26,7 @@ from pcsx.daemon.state.event_history import EventHistory, HistoryEvent
 from pcsx.daemon.state.failure_fencings import FencingCause
 from pcsx.daemon.state.history_text import text_of
 from pcsx.daemon.state.ledger import Fencing
+from pcsx.ring.feature_levels import LEASE_EVENTS
 from pcsx.ring.port import PeerReach
 from pcsx.ring.transport.frames import Reach, ReachReason
 from pcsx.text import released_texts
@@ -204,8 +206,39 @@ class NodeEvents:
         """Record the resource failures for which a node is about to be fenced."""
         self._causes[cause.node] = cause
 
-    def intent_event(self, case: Fencing, history: EventHistory, now: Now) -> HistoryEvent:
-        """Return the event for the start of *case*, with its reason."""
+    def intent_event(self, case: Fencing, history: EventHistory, now: Now) -> HistoryEvent | None:
+        """Return the event for the start of *case*, with its reason; None if it fences no node."""
+        return None if self._is_lease_wait(case) else self._build_intent(case, history, now)
+
+    def result_event(self, case: Fencing, history: EventHistory, now: Now) -> HistoryEvent | None:
+        """Return the event for the result of *case*; None if a lease was renewed in time."""
+        recorded_intent = history.events.get(f"intent.{case.case}")
+        intent = recorded_intent or self._build_intent(case, history, now)
+        result = replace(
+            intent,
+            key=f"result.{case.case}",
+            at_ms=_entry_ms(case.ended_s, now),
+            kind=EventKind.FENCING,
+            task=EventTask(case.verdict),
+            began_ms=intent.at_ms,
+            source=case.device,
+            times=1,
+            first_ms=0,
+            reason=intent.reason if case.verdict == "done" else recorded(case.reason),
+        )
+
+        if not self._is_lease_wait(case):
+            return result
+        if case.verdict == "done":
+            return replace(result, kind=EventKind.NODE, task=EventTask.LEASE_EXPIRED, source="")
+        # An intent from before a change of the configuration would otherwise seem to be open.
+        return result if recorded_intent is not None else None
+
+    def _is_lease_wait(self, case: Fencing) -> bool:
+        state = self._cluster_state
+        return state.config.level >= LEASE_EVENTS and LeaseCases(state).is_lease_wait(case)
+
+    def _build_intent(self, case: Fencing, history: EventHistory, now: Now) -> HistoryEvent:
         state = self._cluster_state
         return HistoryEvent(
             f"intent.{case.case}",
@@ -217,22 +250,6 @@ class NodeEvents:
             reason=recorded(self._fence_reason(case, history)),
             who=case.by,
             source=case.action,
-        )
-
-    def result_event(self, case: Fencing, history: EventHistory, now: Now) -> HistoryEvent:
-        """Return the event for the result of *case*."""
-        intent = history.events.get(f"intent.{case.case}") or self.intent_event(case, history, now)
-        return replace(
-            intent,
-            key=f"result.{case.case}",
-            at_ms=_entry_ms(case.ended_s, now),
-            kind=EventKind.FENCING,
-            task=EventTask(case.verdict),
-            began_ms=intent.at_ms,
-            source=case.device,
-            times=1,
-            first_ms=0,
-            reason=intent.reason if case.verdict == "done" else recorded(case.reason),
         )
 
     def _fence_reason(self, case: Fencing, history: EventHistory) -> str:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
 
+from pcsx.cib.nodes.fence_reach import covering
 from pcsx.cib.nodes.fencing import Device
 from pcsx.common.fencing_hardware import WATCHDOG_HEALTH, WatchdogHealth
 from pcsx.daemon.fencing.known_devices import KnownDevices
@@ -12,7 +13,6 @@ from pcsx.daemon.readiness.fence_evidence import fencing_checksum
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.readiness_reports import read_fence_evidence
 from pcsx.daemon.state.takeover_wait import watchdog_wait_ms
-from pcsx.daemon.status.answers import covering
 from pcsx.readiness.fence_readiness import FenceDeviceFacts, FencingFacts, PastFencing
 from pcsx.text.released_texts import NO_POWER
 

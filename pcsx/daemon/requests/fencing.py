@@ -18,7 +18,8 @@ from functools import partial
 from pcsx.agents import Exit, Invocation, outcome_of
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.events import ChildExited
-from pcsx.daemon.fencing.case_json import fencing_of
+from pcsx.daemon.fencing.case_json import history_of
+from pcsx.daemon.fencing.lease_cases import LeaseCases
 from pcsx.daemon.fencing.solo_fencing import ConfirmedFencing
 from pcsx.daemon.member.member import Member
 from pcsx.daemon.requests.context import RequestContext, reporting
@@ -180,7 +181,7 @@ def history(context: RequestContext, request: FenceHistory, _now: Now) -> FenceH
     recorded = [case for _, case in sorted(cluster_state.ledger.fencings.items(), reverse=True)]
     unrecorded = context.member.fences.pair.unrecorded_cases()
     merged = heapq.merge(recorded, unrecorded, key=lambda case: -case.began_s)
-    cases = [fencing_of(case, cluster_state) for case in merged]
+    cases = history_of(merged, cluster_state)
     if request.node:
         cases = [case for case in cases if case["target"] == request.node]
     required = cluster_state.options.fencing_enabled
@@ -197,7 +198,10 @@ def forget(context: RequestContext, request: ForgetFences, now: Now) -> list[Eff
 
     def serve(member: Member) -> list[Effect]:
         target = _target_named(member.cluster_state, request.node) if request.node else 0
-        cases = member.ledger.fencings.values()
+        leases = LeaseCases(member.cluster_state)
+        cases = [
+            case for case in member.ledger.fencings.values() if not leases.is_without_effect(case)
+        ]
         count = sum(1 for case in cases if case.verdict and target in (0, case.target))
         count += member.fences.pair.solo.forget_failures(target)
 

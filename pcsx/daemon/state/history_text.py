@@ -22,6 +22,7 @@ _TEXTS: Final[dict[EventTask, tuple[str, ...]]] = {
     EventTask.LOST: ("{node} is lost", "{reason}"),
     EventTask.LEFT: ("{node} has left the cluster",),
     EventTask.ONLINE: ("{node} is online",),
+    EventTask.LEASE_EXPIRED: ("the lease of {node} has expired, so its services have stopped",),
     EventTask.FAILED: ("fencing of {node} failed", "{reason}"),
     EventTask.VOID: ("fencing of {node} was cancelled", "{reason}"),
     EventTask.COMMAND: ("{reason}",),

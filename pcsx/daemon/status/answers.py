@@ -11,8 +11,8 @@ import json
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 
-from pcsx.cib.nodes.fence_reach import is_configured_for
-from pcsx.cib.nodes.fencing import Device, Devices
+from pcsx.cib.nodes.fence_reach import covering
+from pcsx.cib.nodes.fencing import Devices
 from pcsx.cib.nodes.remote import NodeKind
 from pcsx.common.fencing_hardware import WATCHDOG_HEALTH, WatchdogHealth
 from pcsx.daemon.changes.unconfirmed_changes import pending_undos
@@ -21,6 +21,7 @@ from pcsx.daemon.controller.held_actions import held_resources_of
 from pcsx.daemon.controller.scheduler_faults import scheduler_fault_of
 from pcsx.daemon.executor.local_node import TOOLS
 from pcsx.daemon.fencing.case_json import fencing_of
+from pcsx.daemon.fencing.lease_cases import is_expired_lease
 from pcsx.daemon.state.absent_power import reported_power
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.extra_copies import extra_copies_of
@@ -149,11 +150,6 @@ def _waiting_bundles(cluster_state: ClusterState) -> Iterator[str]:
         yield f"{' '.join(waiting)}: some nodes do not support bundles yet (see pcsx ring status)"
 
 
-def covering(name: str, devices: Devices) -> list[Device]:
-    """Return the fence devices that may cover the node *name*, according to the configuration."""
-    return [device for device in devices.devices if is_configured_for(device, name) is not False]
-
-
 def recovery_of(
     cluster_state: ClusterState, controller: Controller, devices: Devices
 ) -> dict[str, NodeRecovery]:
@@ -202,7 +198,11 @@ def fencing_summary(
     cluster_state: ClusterState, devices: int, watchdog_timeout_ms: int = 0
 ) -> FencingSummary:
     """Return whether fencing is required, its open and failed cases, and its last success."""
-    succeeded = [case for case in cluster_state.ledger.fencings.values() if case.verdict == "done"]
+    succeeded = [
+        case
+        for case in cluster_state.ledger.fencings.values()
+        if case.verdict == "done" and not is_expired_lease(case)
+    ]
     last_success_s = max((case.ended_s for case in succeeded), default=0)
 
     open_cases = cluster_state.ledger.open_cases()

@@ -181,6 +181,7 @@ def _explain_decision(run: Run, question: _Question) -> None:
         cib = set_properties(cib, {"no-quorum-policy": "freeze"})
 
     explanation = CibExplanation(cib, wall, sanitized=not run.is_live)
+    explanation.is_past_transition = run.is_live and not is_present
     if number and not question.transition:
         run.print(f"In transition {number}, calculated at {wall:%Y-%m-%d %H:%M:%S}:")
     if is_present:
@@ -265,7 +266,7 @@ def _show_last_fencing(run: Run, node: str) -> bool:
     explanation = CibExplanation(run.cib(), moment_of_file(run, None))
     if any(member.unclean and member.name == node for member in explanation.work.nodes):
         explanation.fencing = run.source.call(GetStatus())["cluster"].get("fencing", {})
-        is_open = events[-1]["task"] != "done"
+        is_open = events[-1]["task"] not in ("done", "lease-expired")
         lines += explanation.of_node(node)[1 if is_open else 0 :]
 
     for line in lines:
@@ -310,6 +311,7 @@ def _is_node(run: Run, name: str) -> bool:
 def _show_problems(run: Run, node: str) -> None:
     """Explain the problems of *node*, or all problems if it is empty."""
     from pcsx.shell.monitor.state import read_state
+    from pcsx.status.fencing_status import awaits_lease
 
     value, _ = read_state(run)
     if run.pacemaker is not None:
@@ -328,7 +330,7 @@ def _show_problems(run: Run, node: str) -> None:
         state = next(entry for entry in value["nodes"] if entry["name"] == node)
         noun = "resource" if state["running"] == 1 else "resources"
         lines.insert(0, f"{node}: {state['state']}, {state['running']} {noun}.")
-        if not state["online"]:
+        if not state["online"] and not awaits_lease(value["cluster"]["fencing"], node):
             lines += CibExplanation(run.cib(), moment_of_file(run, None)).of_node(node)
 
     for line in lines or ["There are no problems."]:

@@ -85,12 +85,18 @@ def _last_move(run: Run, resource: str) -> list[EventJson]:
 
 
 def fencing_lines(run: Run, node: str) -> tuple[list[str], list[EventJson]]:
-    """Return the cause and the result of the last fencing of *node*, as lines and as events."""
+    """Return the cause and the result of the last fencing of *node*, as lines and as events.
+
+    The expiry of its lease counts too, because it takes the place of a fencing.
+    """
     events = [
         event
         for event in read_events(run, about=node)["events"]
         if event["node"] == node
-        and (event["kind"] == EventKind.FENCING or event["task"] == EventTask.FENCE)
+        and (
+            event["kind"] == EventKind.FENCING
+            or event["task"] in (EventTask.FENCE, EventTask.LEASE_EXPIRED)
+        )
     ]
     last_fencing = [event for event in events if event["id"] == events[0]["id"]][::-1]
     is_done = any(event["task"] == EventTask.DONE for event in last_fencing)

@@ -172,6 +172,9 @@ def _fencing_entries(run: Run) -> Iterator[TimelineEntry]:
     from pcsx.protocol import FenceHistory
 
     for fencing in run.source.call(FenceHistory())["history"]:
+        if fencing.get("is_lease_wait"):
+            continue
+
         node = fencing["target"]
         device = fencing["device"]
         if fencing["verdict"] == "done":

@@ -319,7 +319,7 @@ def _fencing_metrics(nodes: Sequence[StatusNode], fencings: Sequence[FencingCase
     """Yield how often each node was fenced, and the time and duration of its last fencing."""
     by_node: dict[str, list[FencingCase]] = {node["name"]: [] for node in nodes}
     for record in fencings:
-        if record["verdict"] == "done":
+        if record["verdict"] == "done" and not record.get("is_lease_wait"):
             by_node.setdefault(record["target"], []).append(record)
 
     yield from family(

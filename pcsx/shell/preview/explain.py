@@ -17,6 +17,8 @@ from typing import Final
 import click
 
 from pcsx.cib.document import Cib
+from pcsx.cib.nodes.fence_reach import has_only_watchdog
+from pcsx.cib.nodes.fencing import devices_of
 from pcsx.errors import Failed, PcsxError, unknown
 from pcsx.pe.explain.remedies import (
     Remedy,
@@ -41,7 +43,7 @@ from pcsx.pe.simulation.whatif import inject_events
 from pcsx.pe.transition import Transition
 from pcsx.shell.core.run import Run
 from pcsx.shell.sources.memory import MemorySource
-from pcsx.status.fencing_status import fencing_explanation, fencing_hold_reason
+from pcsx.status.fencing_status import awaits_lease, fencing_explanation, fencing_hold_reason
 from pcsx.status.holds import describe_hold
 from pcsx.status.model import FencingSummary, HeldResource
 
@@ -74,6 +76,8 @@ class CibExplanation:
         self.root = root or (context.find_root().command if context is not None else None)
         self.work, self.transition = self.decided(cib)
         self.explainer = Explainer(self.work)
+        self.is_past_transition = False
+        """Whether *cib* is the input of a transition that the daemon has stored."""
         self.fencing: FencingSummary | None = None
         """The state of the cluster's fencing, if a running cluster reports it."""
         self.silent: Collection[str] = ()
@@ -96,9 +100,14 @@ class CibExplanation:
         node = self.work.node_of(name)
         if node is None:
             raise self._unknown_node_error(name)
-        texts = self.explainer.fencing(node)
-        if node.unclean and self.fencing and (explanation := self._explain_fencing(node.name)):
-            texts.append(explanation)
+
+        if self._awaits_lease(node.name):
+            texts = [f"{node.name} is lost, and the cluster is waiting for its lease to expire."]
+        else:
+            texts = self.explainer.fencing(node)
+            if node.unclean and self.fencing and (explanation := self._explain_fencing(node.name)):
+                texts.append(explanation)
+
         self.data |= {"node": node.name, "texts": texts}
         return texts
 
@@ -207,10 +216,20 @@ class CibExplanation:
         names = dict.fromkeys(
             node.name for primitive in primitives for node in primitive.active if node.unclean
         )
-        return {
-            name: f"It is waiting for {name} to be fenced. {self._explain_fencing(name)}".rstrip()
-            for name in names
-        }
+        return {name: self._describe_wait(name) for name in names}
+
+    def _describe_wait(self, name: str) -> str:
+        if self._awaits_lease(name):
+            return f"It is waiting for the lease of {name} to expire."
+        return f"It is waiting for {name} to be fenced. {self._explain_fencing(name)}".rstrip()
+
+    def _awaits_lease(self, name: str) -> bool:
+        if not self.is_past_transition:
+            return self.fencing is not None and awaits_lease(self.fencing, name)
+
+        node = self.work.node_of(name)
+        is_lost = node is not None and node.unclean and not node.online and node.connection is None
+        return is_lost and has_only_watchdog(name, devices_of(self.cib))
 
     def _takeover_waits(self, primitives: list[Primitive]) -> dict[str, str]:
         """Return the same for nodes that cannot be fenced. They might delay any start."""

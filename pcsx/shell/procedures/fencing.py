@@ -38,7 +38,10 @@ def fence_node(run: Run, node: str) -> None:
     if answer.get("ok") is False:
         raise Failed(f"Node '{node}' was not fenced: {answer.get('reason', 'no device succeeded')}")
     run.mark_changed()
-    run.print(f"Node: {node} fenced")
+    if answer.get("is_lease_wait"):
+        run.print(f"The lease of {node} has expired, so its services have stopped.")
+    else:
+        run.print(f"Node: {node} fenced")
 
 
 def await_fence_result(

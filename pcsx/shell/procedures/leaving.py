@@ -35,13 +35,15 @@ def reporting_fencings(run: Run) -> Iterator[None]:
         yield
     finally:
         if known is not None:
-            cases = completed_fencings(run.source)
+            cases = [
+                case for case in completed_fencings(run.source) if not case.get("is_lease_wait")
+            ]
             for name in sorted({case["target"] for case in cases if case["case"] not in known}):
                 run.warn(f"{name} was fenced meanwhile. To see why, run pcsx why --fenced {name}")
 
 
 def completed_fencings(client: Client | Source) -> list[FencingCase]:
-    """Return the fencings that powered off or rebooted a node; empty if this node is stopped."""
+    """Return the fencings that ended all services of a node; empty if this node is stopped."""
     try:
         history = client.call(FenceHistory())["history"]
     except NoCluster:
@@ -54,6 +56,12 @@ def require_not_fenced(client: Client, name: str, earlier: list[FencingCase]) ->
     known = {case["case"] for case in earlier}
     for case in completed_fencings(client):
         if case["target"] == name and case["case"] not in known:
+            if case.get("is_lease_wait"):
+                raise Failed(
+                    f"{name} was lost before it had stopped, and its lease has expired",
+                    f"To see what happened, run: pcsx history {name}",
+                )
+
             reboots = ", and can rejoin after it reboots" if case["action"] == "reboot" else ""
             raise Failed(
                 f"{name} did not stop cleanly. It was fenced{reboots}",

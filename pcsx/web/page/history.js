@@ -7,7 +7,7 @@ import {$, clock, el, span} from "./dom.js";
 const CHART_CHARACTERS = 50;  // how many characters fit into the width of the chart
 const ITEMS_MAX = 25;  // how many timeline items are listed at first
 const PHASES = {
-  silent: "no heartbeat", lost: "lost", fencing: "fencing", off: "off",
+  silent: "no heartbeat", lost: "lost", fencing: "fencing", off: "off", expired: "lease expired",
 };
 
 const serviceLabel = (services) => services.length > 2 ? `${services.length} services` : services.map((service) => service.service).join(" ");

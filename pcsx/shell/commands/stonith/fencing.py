@@ -137,6 +137,10 @@ def update(run: Run, words: list[str]) -> None:
 
 PAST_TENSE: Final = {"reboot": "was rebooted", "off": "was powered off", "on": "was powered on"}
 ACTION_NOUNS: Final = {"reboot": "a reboot", "off": "a power-off", "on": "a power-on"}
+LEASE_TEXTS: Final = {
+    "pending": "waiting for its lease to expire",
+    "done": "its lease has expired, so its services have stopped",
+}
 
 
 def record_text(entry: FencingCase) -> str:
@@ -145,6 +149,9 @@ def record_text(entry: FencingCase) -> str:
     action = entry["action"]
     verdict = entry["verdict"]
     noun = ACTION_NOUNS.get(action, action)
+
+    if entry.get("is_lease_wait") and verdict in LEASE_TEXTS:
+        return f"{moment:%Y-%m-%d %H:%M:%S}  {entry['target']}: {LEASE_TEXTS[verdict]}"
 
     if verdict == "done":
         text = f" {PAST_TENSE.get(action, action)}"
