@@ -280,9 +280,7 @@ class LifeCycle:
     def survey_machine(
         self, then: Callable[[tuple[str, ...], Now], list[Effect]], now: Now
     ) -> list[Effect]:
-        """Inspect the hardware for a setup, and then continue like `find_managers`."""
-        if not self.is_system_daemon:
-            return then((), now)
+        """Inspect the hardware for a setup or a join, and then continue like `find_managers`."""
         return self.inspect_hardware(lambda _: self.find_managers(then, self.now))
 
     def on_pacemaker_checked(self, event: events.PacemakerChecked, now: Now) -> list[Effect]:

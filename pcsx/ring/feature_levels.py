@@ -24,6 +24,8 @@ Range = tuple[int, int]
 FEATURES: Final[Range] = (OLDEST_LEVEL, 8)
 """The levels that this release speaks."""
 
+HARDWARE_IN_JOIN: Final = 8
+"""A node that supports this level has inspected its watchdogs before it asks to join."""
 LEASE_EVENTS: Final = 8
 """The history records that a lost node's lease has expired, instead of a fencing by watchdog."""
 

@@ -186,7 +186,7 @@ class Formation:
         begin: Callable[[tuple[str, ...], Now], list[Effect]],
         now: Now,
     ) -> list[Effect]:
-        """Look for other cluster managers here, then call *begin*; refuse if a setup is running."""
+        """Inspect this machine, and then call *begin*; refuse if a setup is running."""
         if self._answer is not None:
             return answer(_busy_error(), True)
         self._answer = answer

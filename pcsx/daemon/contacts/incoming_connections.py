@@ -34,6 +34,7 @@ from pcsx.daemon.joining.moved_addresses import (
     parse_probe_output,
     probe_command,
 )
+from pcsx.daemon.joining.newcomer_fencing import reported_hardware, unfenceable_error
 from pcsx.daemon.joining.outcomes import (
     ConfirmCode,
     EnterCluster,
@@ -187,10 +188,12 @@ class IncomingConnections:
             default_port = natural(introduction["port"])
             hosts_given = decode(tuple[str, ...], introduction["addresses"]) or (newcomer.host,)
             addresses = tuple(split_address(text, default_port) for text in hosts_given)
+            hardware = reported_hardware(introduction)
         except (KeyError, TypeError, ValueError) as problem:
             fault = f"the join request is invalid: {problem}"
             name = ""
             addresses = ()
+            hardware = None
 
         if not fault and not all(address and is_numeric(address[0]) for address in addresses):
             fault = "the node's addresses must be IP addresses, not host names"
@@ -201,6 +204,13 @@ class IncomingConnections:
         if fault:
             error = {"error": f"the cluster rejected this node: {fault}"}
             return self._send(newcomer.stream, error)
+
+        # The leader has not been asked yet, so nothing has changed, and the token stays valid.
+        member = self._life_cycle.member
+        if member is not None and hardware is not None:
+            refusal = unfenceable_error(name, hardware, member.ledger.replica.cib)
+            if refusal is not None:
+                return self._send(newcomer.stream, error_as_answer(refusal))
 
         links = [Address(host, port) for host, port in filter(None, addresses)]
         source = str(introduction.get("source", ""))

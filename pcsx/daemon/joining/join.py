@@ -311,7 +311,8 @@ class Joiner(BaseJoiner):
             "addresses": addresses,
             "port": self.me.port,
             "source": self._dialogue.source if self._dialogue else "",
-            **build_survey(self.me, "", now.wall),
+            # Unlike `self.me`, the credentials have the hardware that was inspected for this join.
+            **build_survey(self._own.me, "", now.wall),
         }
 
     def _unreachable_error(self, reason: str) -> Failed:

@@ -13,6 +13,7 @@ from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Final
 
 from pcsx.cib.edit.properties import set_properties
+from pcsx.cib.nodes.fence_reach import covering
 from pcsx.cib.nodes.fencing import devices_of
 from pcsx.cib.nodes.remote import NodeKind, implied_nodes
 from pcsx.cib.properties.attributes import property_of
@@ -192,9 +193,20 @@ def _check_remote_nodes(run: Run) -> Iterator[Finding]:
         return
     for name, node in implied_nodes(run.cib()).items():
         if node.kind is NodeKind.REMOTE:
-            text = f"a watchdog cannot fence the remote node {name}"
-            hint = "Create a fence device for it first."
-            yield Finding.error("fencing-missing", name, text, hint=hint, force="fencing-missing")
+            yield _remote_node_error(name)
+
+
+def check_new_remote_node(run: Run, name: str) -> Iterator[Finding]:
+    """Yield an error if fencing relies on watchdogs, and no device covers the remote node."""
+    devices = devices_of(run.cib())
+    if devices.enabled and devices.watchdog_timeout_ms and not covering(name, devices):
+        yield _remote_node_error(name)
+
+
+def _remote_node_error(name: str) -> Finding:
+    text = f"a watchdog cannot fence the remote node {name}"
+    hint = "Create a fence device for it first."
+    return Finding.error("fencing-missing", name, text, hint=hint, force="fencing-missing")
 
 
 def _set_options(run: Run, values: Mapping[str, str]) -> None:

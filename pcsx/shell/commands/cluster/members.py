@@ -144,6 +144,8 @@ def join(run: Run, words: list[str]) -> None:
     ADDRESS is the address at which the other nodes can reach this node. Specify one address for
     each link. The default is the address from which this node connects to the cluster.
 
+    With watchdog fencing, the cluster refuses a node that has no watchdog and no fence device.
+
     \b
     Example:
         pcsx cluster join afrgc2lc...

@@ -59,6 +59,8 @@ def add_remote(run: Run, words: list[str]) -> None:
     Example:
         pcsx cluster node add-remote worker1 192.0.2.9 reconnect_interval=60
     """
+    from pcsx.shell.procedures.watchdogs import check_new_remote_node
+
     name = words[0]
     rest = words[1:]
     parts = args.sections(rest, ("op", "meta"), once=("op",))
@@ -74,6 +76,7 @@ def add_remote(run: Run, words: list[str]) -> None:
 
     if name in read.node_names(run.cib()):
         raise exists_error(name)
+    run.judge(check_new_remote_node(run, name))
 
     server = leading[0] if leading else name
     ops = parse_operations(args.flat(parts.get("op")), "op" in parts)
