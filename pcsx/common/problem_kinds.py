@@ -195,7 +195,7 @@ FENCING_POSTPONED = _kind("fencing-postponed", "fencing-limit", "critical", "pcs
     "A node is not being fenced, because the others would lose quorum without it.")
 WATCHDOG_CANNOT_FENCE = _kind("watchdog-cannot-fence", "fencing-limit", "critical",
     "pcsx resource cleanup {resource}",
-    "A failed resource is blocked, because a watchdog cannot fence a responsive node.")
+    "A failed resource is blocked, because its node cannot reset itself with its watchdog.")
 FENCING_RETRY = _kind("fencing-retry", "waiting", "warning", "pcsx stonith history",
     "Fencing has failed, and will be retried.")
 LOCKS_WAITING = _kind("locks-waiting", "locks-blocked", "warning", "pcsx status --watch",

@@ -460,9 +460,10 @@ class NotifyServiceManager:
 
 @dataclass(frozen=True, slots=True)
 class ResetMachine:
-    """Reset this machine at once, as its reset button would."""
+    """Reset this machine at once, as its reset button would, or power it off."""
 
     why: str
+    powers_off: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -469,7 +469,7 @@ class LifeCycle:
             return []
 
         self._transition(NodeTrigger.ROLL_BACK, replace(self._retire_member(member), cluster=""))
-        effects = [*member.fences.fencer.end_agents(), *member.shutdown.dismiss_watchdog()]
+        effects = [*member.fences.fencer.end_agents(), *member.watchdog.dismiss()]
 
         answers = [*self._answer_stops(), *self._answer_destroys("")]
         answers += [

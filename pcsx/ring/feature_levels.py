@@ -28,6 +28,8 @@ HARDWARE_IN_JOIN: Final = 8
 """A node that supports this level has inspected its watchdogs before it asks to join."""
 LEASE_EVENTS: Final = 8
 """The history records that a lost node's lease has expired, instead of a fencing by watchdog."""
+WATCHDOG_LEASES: Final = 8
+"""From this level on, the log records the nodes' watchdogs, and the wait for one is shorter."""
 
 
 def speaks(features: Range, level: int) -> bool:

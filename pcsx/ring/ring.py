@@ -151,6 +151,7 @@ class Ring:
         """When the last confirmation of a leader expires, even if quorum was lost before that."""
         self._keep_ms = 0
         self._granted_until_ms = 0
+        self._last_confirmed_ms = 0
         """The end of the quorum that was confirmed before the failure timeout was shortened."""
         self._log_due_ms: int | None = None
         """When the log or quorum needs a tick. Ordered messages do not affect it."""
@@ -639,6 +640,11 @@ class Ring:
             return None
         return max(confirmed_ms + self._keep_ms, self._granted_until_ms)
 
+    @property
+    def confirmed_ms(self) -> int:
+        """The latest confirmation of a leader, or 0. Unlike the log's, it outlasts a term."""
+        return max(self._last_confirmed_ms, self.log.confirmed_ms or 0)
+
     def _follow_timeout(self) -> None:
         new_keep_ms = keep_ms(self.log.timers)
         # When the timeout is shortened, keep the quorum that was already granted. Promises under
@@ -654,6 +660,7 @@ class Ring:
         view = self.views.view
         until_ms = self._quorum_until_ms
         self.confirmed_until_ms = max(self.confirmed_until_ms, until_ms or 0)
+        self._last_confirmed_ms = self.confirmed_ms
         confirmed = until_ms is not None and now.ms < until_ms
         voters = log.voters
         has_confirmed_leader = (

@@ -113,9 +113,9 @@ def limit_problems(status: Status) -> Iterator[Problem]:
         node = postponed["node"]
         if postponed.get("watchdog_only"):
             text = (
-                f"{id} is blocked after its failed {postponed['action']} on {node}, because a "
-                "watchdog cannot fence a responsive node. Stop it there and clean it up, or power "
-                f"{node} off."
+                f"{id} is blocked after its failed {postponed['action']} on {node}, because that "
+                "node cannot reset itself with its watchdog. Stop it there and clean it up, or "
+                f"power {node} off."
             )
             yield new_problem(kinds.WATCHDOG_CANNOT_FENCE, text, nodes=[node], resources=[id])
             continue

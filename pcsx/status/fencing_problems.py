@@ -50,8 +50,11 @@ def _lacks_device(status: Status) -> bool:
 
 
 def _has_armed_watchdog(status: Status) -> bool:
-    """Return whether a watchdog is armed. A failed one counts, as it has its own problem."""
-    return any(node.get("watchdog_ms") or _watchdog_failure(node) for node in status["nodes"])
+    """Return whether a watchdog is armed, or is paused, or has a problem of its own."""
+    return any(
+        node.get("watchdog_ms") or node.get("watchdog_paused") or _watchdog_failure(node)
+        for node in status["nodes"]
+    )
 
 
 def _no_method_problem(status: Status) -> Problem:
@@ -119,7 +122,10 @@ def _unusable_watchdog_problems(status: Status) -> Iterator[Problem]:
 
     awaits_quorum = not status["cluster"]["quorate"]
     for node in status["nodes"]:
-        if _watchdog_failure(node) or (awaits_quorum and not node.get("watchdog_ms")):
+        is_unarmed_for_now = node.get("watchdog_paused") or (
+            awaits_quorum and not node.get("watchdog_ms")
+        )
+        if is_unarmed_for_now or _watchdog_failure(node):
             continue
         if node["online"] and node["type"] == "member" and not node.get("watchdog_bites"):
             yield new_problem(
@@ -161,7 +167,7 @@ def _describe_unusable_watchdog(node: StatusNode, assumed_ms: int) -> str:
             f"stonith-watchdog-timeout is {assumed_ms / 1000:g} s."
         )
     return (
-        f"{opening}, because a link failure would reset both nodes of a two-node cluster. Add a "
+        f"{opening}, because a link failure would stop both nodes of a two-node cluster. Add a "
         "third node or a witness (pcsx quorum witness add)."
     )
 

@@ -105,9 +105,9 @@ def fencing_explanation(
 
     if hold and _is_delayed_by_hold(fencing, name):
         return f"{_HOLD_TEXTS[hold]} Turn off maintenance mode, or {confirm}"
-    if _has_only_watchdogs(fencing) and is_online:
+    if _has_only_watchdogs(fencing) and is_online and not progress:
         return (
-            "A watchdog cannot fence a node that is still responding. Stop the failed resource on "
+            "It cannot be ordered to reset itself. Stop the failed resource on "
             f"{name} by hand and clean it up, or power {name} off."
         )
 

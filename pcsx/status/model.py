@@ -229,7 +229,9 @@ class NodeDetails(TypedDict, total=False):
     """Why its agents cannot run `crm_attribute` and the other tools."""
     watchdog_ms: int
     watchdog_bites: bool
-    """Whether its watchdog can be relied on to reset it when it loses quorum."""
+    """Whether it stops its services when it loses quorum, or else is reset by its watchdog."""
+    watchdog_paused: NotRequired[bool]
+    """Whether its watchdog is disarmed until maintenance mode ends."""
     watchdog_fault: NotRequired[str]
     """Why its watchdog is not relied on: `unarmed`, `failing`, `hanging` or `failed-test`."""
 
@@ -558,7 +560,7 @@ def leaves(resources: Iterable[StatusResource]) -> Iterator[StatusPrimitive]:
 
 
 def resets_without_quorum(node: NodeDetails) -> bool:
-    """Return whether *node* might reset itself. A fault of its watchdog does not prevent that."""
+    """Return whether *node* has a watchdog lease to lose. A fault does not end that."""
     return bool(node.get("watchdog_bites")) or node.get("watchdog_fault") in DEVICE_FAULTS
 
 

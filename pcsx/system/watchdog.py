@@ -47,6 +47,7 @@ IPMI: Final = "IPMI"
 IPMI_ACTION: Final = "/sys/module/ipmi_watchdog/parameters/action"
 # linux/reboot.h
 _AUTOBOOT: Final = 0x01234567
+_POWER_OFF: Final = 0x4321FEDC
 
 SYSRQ: Final = "/proc/sysrq-trigger"
 INITIAL_PID_NAMESPACE: Final = "pid:[4026531836]"
@@ -342,7 +343,7 @@ def allow_reset(run_dir: str) -> None:
 _may_reset = False
 
 
-def reset_machine() -> str:
+def reset_machine(*, powers_off: bool = False) -> str:
     """Reset this machine immediately, like its reset button; return the reason if that fails.
 
     `reboot(2)` first notifies all drivers, and may block on the very disk that is hung. It is only
@@ -352,9 +353,9 @@ def reset_machine() -> str:
         return "this is not the system daemon, because its run directory is not under /run"
     with contextlib.suppress(OSError):
         if os.readlink("/proc/self/ns/pid") == INITIAL_PID_NAMESPACE:
-            press_reset(SYSRQ)
+            press_reset(SYSRQ, b"o" if powers_off else b"b")
     libc = ctypes.CDLL(None, use_errno=True)
-    libc.reboot(_AUTOBOOT)
+    libc.reboot(_POWER_OFF if powers_off else _AUTOBOOT)
     return os.strerror(ctypes.get_errno())
 
 

@@ -6,8 +6,8 @@ committed to the replicated log before any device is called, so that a new DC ca
 closed as `done`, `failed` or `void` (no longer needed).
 
 `FencingCases` assigns each open case to a member that can fence the target, its *executor*. If that
-member fails, is lost or does not respond in time, the next one is tried, and finally the target's
-own watchdog.
+member fails, is lost or does not respond in time, the next one is tried, and finally the target
+itself: a member is ordered to reset itself, and a lost node's watchdog lease is left to expire.
 
 A case is `lost` if its target is fenced for being unreachable; it becomes void if the target
 returns in time. A target that still responds is fenced for a *cause*, such as a failed stop. It is
@@ -257,7 +257,7 @@ class _CaseProgress:
     tried: set[int] = field(default_factory=set)
     """The members that have been given the case. `_assign_executor` skips them."""
     reset_deadline_ms: int = 0
-    """When the target's own watchdog will have reset it, in ms; 0: not waiting for that."""
+    """When the target's watchdog lease will have expired, in ms; 0: not waiting for that."""
     wait_began_ms: int = 0
     """When the wait for the watchdog began."""
     announced_in: ViewId | None = None
@@ -342,6 +342,9 @@ class FencingCases:
             for id in cluster_state.members
             if case.case in cluster_state.node_table.nodes[id].fencing
         ]
+
+        if progress is not None and progress.executor == case.target and case.action != "on":
+            return self._await_own_reset(case, progress, now)
 
         if progress is not None and (
             self._has_new_boot(progress) or self._was_dropped(progress, running_on)
@@ -495,6 +498,8 @@ class FencingCases:
     ) -> list[CaseEffect]:
         """Assign *case* to the next executor, or else wait for the watchdog, or else fail it."""
         candidates = self._executors(case.target, case.action)
+        if self._can_reset_itself(case):
+            candidates = [*candidates, case.target]
         untried = [id for id in candidates if id not in progress.tried]
 
         # With no executor left, wait for the target's watchdog. The target keeps running for part
@@ -505,7 +510,7 @@ class FencingCases:
             progress.reset_deadline_ms = progress.timeout_at_ms = deadline_ms
             wait_ms = deadline_ms - now.ms
             name = self._cluster_state.name_of(case.target)
-            text = f"waiting up to {wait_ms} ms for the watchdog on {name} to reset the node"
+            text = f"waiting up to {wait_ms} ms for the watchdog lease of {name} to expire"
             return [Note("controller", text)]
 
         if not untried:
@@ -533,6 +538,38 @@ class FencingCases:
         )
         return [MulticastOrder(order), Note("controller", note)]
 
+    def _can_reset_itself(self, case: Fencing) -> bool:
+        """Return whether the target is a member that can be ordered to end the boot of *case*."""
+        state = self._cluster_state
+        if case.lost or case.action == "on" or case.target not in state.members:
+            return False
+        return case.boot == state.newest_boot(case.target) and state.can_reset_itself(case.target)
+
+    def _await_own_reset(
+        self, case: Fencing, progress: _CaseProgress, now: Now
+    ) -> list[CaseEffect]:
+        """Wait until the target, which was ordered to reset itself, is gone. It cannot report."""
+        state = self._cluster_state
+        is_same_member = case.target in state.members and not self._has_new_boot(progress)
+        if is_same_member and now.ms < progress.timeout_at_ms:
+            if progress.view == self._view_id:
+                return []
+            progress.view = self._view_id  # the order may have been lost with the last view
+            return [MulticastOrder(self._order(case, case.target))]
+
+        progress.executor = 0
+        if self._has_restarted(case):
+            return self._close_by_watchdog(case, progress, now)
+        return self._assign_executor(case, progress, now, "it did not reset itself")
+
+    def _has_restarted(self, case: Fencing) -> bool:
+        """Return whether a target that was ordered to reset itself is back with a later boot.
+
+        Its resources are probed again, so this does not rest on the reset having happened.
+        """
+        node = self._cluster_state.node_table.nodes.get(case.target)
+        return not case.lost and node is not None and node.present and node.boot.counter > case.boot
+
     def _risks_mutual_fencing(self, case: Fencing, executor: int) -> bool:
         """Return whether *case* must wait, so that no two members power each other off.
 
@@ -548,12 +585,12 @@ class FencingCases:
         )
 
     def _reset_deadline_ms(self, case: Fencing, began_ms: int) -> int | None:
-        """Return when the target's watchdog must have reset it; None if that is not certain.
+        """Return when the target's services must have stopped; None if that is not certain.
 
-        The wait began at *began_ms*. docs/internals/ring.md, 7.49, explains why it is long enough.
+        The wait began at *began_ms*. docs/internals/watchdogs.md explains why it is long enough.
         """
         state = self._cluster_state
-        if not case.lost or case.action == "on" or case.target in state.members:
+        if case.action == "on" or case.target in state.members:
             return None
         if case.target in state.ledger.remotes.by_id:
             return None  # its watchdog does not depend on quorum
@@ -564,22 +601,37 @@ class FencingCases:
         if contact_ms is None:
             contact_ms = lost_ms
 
-        return watchdog_deadline_ms(
-            state.node_table.nodes.get(case.target),
+        deadline_ms = watchdog_deadline_ms(
+            state.watchdog_of(case.target),
             wanted_ms=devices_of(state.ledger.replica.cib).watchdog_ms(state.name_of(case.target)),
             keep_ms=longest_keep_ms(state.config),
             contact_ms=contact_ms,
             lost_ms=lost_ms,
         )
+        if deadline_ms is None:
+            return None
+
+        # After an outage of the whole network, all leases have expired long ago. A node that is a
+        # moment slower to return must not have its services moved, and its daemon restarted.
+        return max(deadline_ms, lost_ms + state.config.timers.down_ms)
 
     def _await_watchdog(self, case: Fencing, progress: _CaseProgress, now: Now) -> list[CaseEffect]:
-        """Close *case* once the target's watchdog must have reset it, or the target returns."""
-        state = self._cluster_state
-        if state.reaches(case.target) is Reach.UP or case.target in state.members:
+        """Close *case* once the target's lease has expired, or the target returns."""
+        if self._has_restarted(case):
+            return self._close_by_watchdog(case, progress, now)
+
+        # Heartbeats are not enough. A node that a broken path keeps out of the view sends them too,
+        # but it loses its lease and stops its services.
+        if case.target in self._cluster_state.members:
+            if not case.lost and not self._cluster_state.all_heard:
+                progress.timeout_at_ms = now.ms + RECHECK_MS  # its status shows which boot it is
+                return []
+
             progress.reset_deadline_ms = 0
             progress.timeout_at_ms = now.ms + case.limit_ms
             return [self._close_case(case, "void", "the node is sending heartbeats again", now)]
         if now.ms < progress.reset_deadline_ms:
+            progress.timeout_at_ms = progress.reset_deadline_ms
             return []
 
         # The target may have returned so briefly that this was not called in between. That is
@@ -591,9 +643,15 @@ class FencingCases:
         if now.ms < deadline_ms:
             progress.reset_deadline_ms = progress.timeout_at_ms = deadline_ms
             return []
+        return self._close_by_watchdog(case, progress, now)
 
+    def _close_by_watchdog(
+        self, case: Fencing, progress: _CaseProgress, now: Now
+    ) -> list[CaseEffect]:
+        progress.reset_deadline_ms = 0
         progress.timeout_at_ms = now.ms + case.limit_ms
-        result = FenceResult(case.case, True, "it was reset by its own watchdog", "watchdog", 0)
+        reason = "its watchdog lease has expired" if case.lost else "it was ordered to reset itself"
+        result = FenceResult(case.case, True, reason, "watchdog", 0)
         return [self._close_case(case, "done", result.reason, now, result)]
 
     def _close_case(

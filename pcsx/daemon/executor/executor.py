@@ -1297,6 +1297,12 @@ class Executor:
         stopping.is_finished = True
         return [AllStopped(tuple(sorted(self._active.keys() - stopping.event.spared)))]
 
+    def is_stopping(self, name: str) -> bool:
+        """Return whether a stop of *name* runs or waits."""
+        resource = self._resources.get(name, _Resource())
+        operations = (*resource.queue, *([resource.running] if resource.running else ()))
+        return any(operation.order.task == "stop" for operation in operations)
+
     def _is_busy(self, name: str) -> bool:
         resource = self._resources.get(name)
         return resource is not None and bool(resource.running or resource.queue)

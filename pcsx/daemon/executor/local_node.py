@@ -23,6 +23,7 @@ from typing import Final
 from pcsx.agents import OperationStatus, Outcome
 from pcsx.cib import Cib
 from pcsx.cib.nodes.remote import CONNECTION
+from pcsx.cib.resources.left_alone import instances_of, left_alone, nodes_left_alone
 from pcsx.cib.state.start_failures import START_FAILURES
 from pcsx.cib.state.status import NEVER_STARTED
 from pcsx.common.lean import dataclass
@@ -44,7 +45,7 @@ from pcsx.daemon.executor.executor import (
 from pcsx.daemon.executor.failed_attempts import FailedAttempts
 from pcsx.daemon.executor.never_started import NeverStarted, mark_after_cleanup
 from pcsx.daemon.executor.operation_log import OperationLog
-from pcsx.daemon.executor.unprobed import deleted, probes, unprobed, unprobed_record
+from pcsx.daemon.executor.unprobed import deleted, probes, probes_of, unprobed, unprobed_record
 from pcsx.daemon.state.make_record import record_of
 from pcsx.daemon.state.messages import (
     Acknowledged,
@@ -59,12 +60,12 @@ from pcsx.daemon.state.messages import (
 from pcsx.daemon.state.node_states import DONE, PENDING, NodeHistory, failed
 from pcsx.daemon.state.records import ActionOrder, OpRecord
 from pcsx.daemon.state.under_way import UNDER_WAY, encoded
-from pcsx.pe.probing.reprobe_scopes import PARTING, SEARCH
+from pcsx.pe.probing import reprobe_scopes as scopes
 from pcsx.pe.transition import REPORTED
 from pcsx.ring.port import Note, Priority
 from pcsx.ring.transport.frames import Boot
 from pcsx.text.released_texts import PROBE_NOT_RECORDED, REPORTED_FAILURE
-from pcsx.values import INFINITY, Now, score_of, score_text
+from pcsx.values import INFINITY, Now, parse_bool, score_of, score_text
 
 TOOLS: Final = "#tools"
 """Name of the attribute that says why agents cannot call Pacemaker's tools on a node."""
@@ -121,10 +122,10 @@ class LocalNode:
                     self.operation_log.record_call(order, exit, outcome, now, traced=traced)
                 case OperationReport(record):
                     effects += self._record_result(record)
-                case ProbedAgain(purpose, record) if purpose == PARTING:
+                case ProbedAgain(purpose, record) if purpose == scopes.PARTING:
                     self.parting_results[record.resource] = record
                 case ProbedAgain(purpose, record):
-                    if purpose == SEARCH:
+                    if purpose == scopes.SEARCH:
                         effects += self._apply_search_probe(record)
                     else:
                         effects += self._apply_reprobe(record)
@@ -394,6 +395,42 @@ class LocalNode:
         outdated = {id.partition(":")[0] for id in self.executor.incoming}
         own = probes(cib, self._primitives - outdated, self.executor.host.started)
         return (*own, *deleted(cib, self.executor.unprobed.items()))
+
+    def thorough_probes(self, cib: Cib) -> tuple[ActionOrder, ...]:
+        """Return `own_probes`, and probes for what an administrator may have started by hand."""
+        stopped = [id for id in self.history.resources if not self.history.may_run(id)]
+        unknown = {primitive.get("id", "") for primitive in unprobed(cib, self._primitives)}
+        doubtful = self.unmanaged(cib, sorted(unknown.union(stopped)))
+
+        orders = (*self.own_probes(cib), *probes_of(cib, doubtful))
+        return tuple({order.resource: order for order in orders}.values())
+
+    def unmanaged(self, cib: Cib, ids: list[str]) -> list[str]:
+        """Return those of *ids* that are unmanaged, or were and have not been probed since."""
+        name = self.executor.host.node
+        unverified = set(self.attributes.get(scopes.UNVERIFIED, "").split())
+        if (
+            not unverified.isdisjoint((scopes.CLUSTER, scopes.node_scope(name)))
+            or parse_bool(self.attributes.get("maintenance", ""))
+            or nodes_left_alone(cib, (name,))
+        ):
+            return ids
+
+        names = {*left_alone(cib), *map(scopes.resource_of, unverified)}
+        return sorted(instances_of(names, ids) | names.intersection(ids))
+
+    def unmonitored(self) -> list[str]:
+        """Return the resources that `StopAll` has left running, with their monitors cancelled."""
+        executor = self.executor
+        return [
+            id
+            for id in (*executor.active, *executor.devices)
+            if not executor.is_stopping(id) and not self._has_failed_last(id)
+        ]
+
+    def _has_failed_last(self, id: str) -> bool:
+        newest = self.history.newest(id)
+        return newest is not None and failed(newest)
 
     @property
     def _primitives(self) -> set[str]:

@@ -13,16 +13,14 @@ from typing import Final
 
 from pcsx.agents.outcome import OK, RUNNING_PROMOTED, plain
 from pcsx.cib import Cib
-from pcsx.cib.edit.read import agent_of, every_parameter
-from pcsx.cib.resources.left_alone import instances_of, left_alone, nodes_left_alone
 from pcsx.daemon.executor import reprobes
 from pcsx.daemon.executor.local_node import LocalEffect, LocalNode
 from pcsx.daemon.executor.port import ExecuteOrder
-from pcsx.daemon.executor.unprobed import probe, unprobed
+from pcsx.daemon.executor.unprobed import probes_of
 from pcsx.daemon.state.records import ActionOrder
 from pcsx.pe.probing import reprobe_scopes as scopes
 from pcsx.ring.port import Note, Priority
-from pcsx.values import Now, parse_bool
+from pcsx.values import Now
 
 LIMIT_MS: Final = 60_000
 """Longest time in ms for all probes. A resource without a result then counts as running."""
@@ -72,32 +70,9 @@ class PartingProbes:
     def _probes(self, cib: Cib) -> Iterator[ActionOrder]:
         """Yield the probes. Only resources with a history are allowed to be probed on this node."""
         history = self._local.history
-        stopped_ids = self._unmanaged(
-            cib, [id for id in history.resources if not history.may_run(id)]
-        )
-        # With nothing known, `unprobed` yields every primitive that this node can probe itself.
-        services = (
-            {primitive.get("id") for primitive in unprobed(cib, ())} if stopped_ids else set()
-        )
-        for id in stopped_ids:
-            primitive = id.partition(":")[0]
-            if primitive in services and (agent := agent_of(cib, primitive)) is not None:
-                order = probe(id, agent, every_parameter(cib, primitive).items())
-                yield replace(order, meta=(*order.meta, (scopes.PURPOSE, scopes.PARTING)))
-
-    def _unmanaged(self, cib: Cib, ids: list[str]) -> list[str]:
-        """Return those of *ids* that are unmanaged, or were and have not been probed since."""
-        attributes = self._local.attributes
-        name = self._local.executor.host.node
-        unverified = set(attributes.get(scopes.UNVERIFIED, "").split())
-        if (
-            not unverified.isdisjoint((scopes.CLUSTER, scopes.node_scope(name)))
-            or parse_bool(attributes.get("maintenance", ""))
-            or nodes_left_alone(cib, (name,))
-        ):
-            return ids
-        names = {*left_alone(cib), *map(scopes.resource_of, unverified)}
-        return sorted(instances_of(names, ids) | names.intersection(ids))
+        stopped = [id for id in history.resources if not history.may_run(id)]
+        for order in probes_of(cib, self._local.unmanaged(cib, stopped)):
+            yield replace(order, meta=(*order.meta, (scopes.PURPOSE, scopes.PARTING)))
 
     def _report(self, order: ActionOrder, now: Now) -> list[LocalEffect]:
         local = self._local

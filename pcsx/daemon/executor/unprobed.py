@@ -67,6 +67,18 @@ def probes(
     )
 
 
+def probes_of(cib: Cib, ids: Collection[str]) -> Iterator[ActionOrder]:
+    """Yield a probe for each of the instances *ids* that this node can probe without a DC."""
+    if not ids:
+        return
+
+    services = {primitive.get("id") for primitive in unprobed(cib, ())}
+    for id in ids:
+        primitive = id.partition(":")[0]
+        if primitive in services and (agent := agent_of(cib, primitive)) is not None:
+            yield probe(id, agent, every_parameter(cib, primitive).items())
+
+
 def deleted(cib: Cib, started: Iterable[tuple[str, StartRecord]]) -> tuple[ActionOrder, ...]:
     """Return a probe for each of *started* that was deleted from *cib* and must be stopped."""
     if not cluster_options(cib).stop_removed_resources:

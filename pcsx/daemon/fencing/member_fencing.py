@@ -220,6 +220,8 @@ class MemberFencing(MemberPart):
         """Carry out a case if this node was ordered to, or else give it up to the node that was."""
         if order.executor != self._cluster_state.me:
             return self.step(HandOverFencing(order.case), now)
+        if order.target == self._cluster_state.name and order.action != "on":
+            return []  # `member/watchdog_keeper.py` resets this machine
         if (result := self._results.get(order.case)) is not None:
             # The DC that repeats the order was not in charge yet when the result was reported.
             return self._member_port.multicast(result, now)

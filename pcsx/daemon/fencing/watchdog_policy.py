@@ -1,27 +1,25 @@
-"""Decides when this node's watchdog is fed, and what other nodes may conclude from it.
+"""Decides when this node's watchdog is armed and fed, and what the node announces about it.
 
 The watchdog is armed when this run of the daemon first has quorum. If the daemon crashes while the
 node is cut off, the watchdog resets the machine, whatever starts after the crash. It also resets
 the machine:
 
 - if the brain process hangs (the heart process, which feeds the watchdog, checks that);
-- if resources that other nodes are about to take over have not stopped;
-- on loss of quorum, where fencing relies on the watchdog.
+- if resources that other nodes are about to take over have not stopped.
 
-The node attribute `#watchdog` tells the other nodes what they can rely on. It is the timeout in ms,
-followed by `:quorum` if this node resets itself on loss of quorum, as in `10000:quorum`. It is
-empty while the device has a fault, which nodes of any release understand.
+The announcement (`state/watchdog_attribute.py`) is empty while the device has a fault, which nodes
+of any release understand.
 
-A watchdog in `pcsx.toml` is always armed. Any other is armed only while the cluster asks for it.
-When the cluster asks for another timeout, the watchdog is withdrawn, disarmed and armed again.
+A watchdog in `pcsx.toml` is armed except in maintenance mode. Any other is armed only while the
+cluster asks for it. For another timeout, the watchdog is withdrawn, disarmed and armed again.
 """
 
 from __future__ import annotations
 
 from pcsx.common.fencing_hardware import WatchdogFault, WatchdogHealth, WatchdogSearch
 from pcsx.common.watchdog_tests import TEST_DURATION, WatchdogTest, WatchdogVerdict
-from pcsx.daemon.state.node_states import WATCHDOG
-from pcsx.daemon.state.watchdog_attribute import QUORUM_SUFFIX
+from pcsx.daemon.fencing.watchdog_promise import WatchdogPromise
+from pcsx.daemon.state.watchdog_attribute import PAUSED, QUORUM_SUFFIX
 from pcsx.ring.transport.frames import Armed, Guard, Watch
 from pcsx.values import Now, earlier
 
@@ -29,7 +27,8 @@ from pcsx.values import Now, earlier
 class WatchdogPolicy:
     """Decides when this node must stop feeding its own watchdog."""
 
-    def __init__(self) -> None:
+    def __init__(self, promise: WatchdogPromise) -> None:
+        self._promise = promise
         self.timeout_ms = 0
         """The timeout of the armed watchdog in ms; 0 if it is not armed."""
         self.search = WatchdogSearch.NONE
@@ -48,8 +47,16 @@ class WatchdogPolicy:
         self.survived_ms = 0
         """For how long the last test went without a reset; 0 unless it ran to its end."""
 
-        self._is_announced = False
-        """Whether another node may still believe that the watchdog is armed."""
+        self.fencing_wait_ms = 0
+        """`stonith-watchdog-timeout` for this node. 0: not relied on; negative: automatic."""
+        self.is_leaving = False
+        """Whether the daemon is about to exit and leave services running."""
+        self.is_reset_ordered = False
+        """Whether this node was ordered to reset itself. The watchdog does it if nothing else."""
+        self.is_paused = False
+        """Whether the cluster is in maintenance mode, in which no node is reset."""
+        self._is_dormant = False
+        """Whether the watchdog has been paused, and the heart has not tried to arm it since."""
 
         self.stops_by_ms: int | None = None
         """When feeding ends unless all resources have stopped, in ms; None: no such deadline."""
@@ -57,9 +64,7 @@ class WatchdogPolicy:
         self._has_failed_stop = False
         """Whether a resource that had to be stopped may still be running."""
 
-        self._is_relied_on = False
-        self._may_peers_rely = False
-        """Whether another node may still have an attribute value that ends in `:quorum`."""
+        self._is_promising = False
         self._last_command: Guard | None = None
 
     def on_armed(self, report: Armed) -> None:
@@ -68,6 +73,15 @@ class WatchdogPolicy:
         self.is_discovered = report.is_discovered
         self.driver = report.driver
         self.device_fault = report.fault
+        self._is_dormant &= self.is_paused
+
+    def set_maintenance(self, is_maintenance: bool) -> None:
+        """Record whether the cluster is in maintenance mode."""
+        self.is_paused = is_maintenance
+        if is_maintenance:
+            self._is_dormant |= bool(self.timeout_ms or self.search)
+        elif self.timeout_ms:
+            self._is_dormant = False  # it has not been disarmed yet
 
     @property
     def health(self) -> WatchdogHealth:
@@ -102,48 +116,49 @@ class WatchdogPolicy:
     @property
     def is_withdrawn(self) -> bool:
         """Return whether the watchdog is still armed in a way that the cluster no longer wants."""
-        is_unwanted = self.is_discovered and not self.search
+        is_unwanted = self.is_paused or (self.is_discovered and not self.search)
         return bool(self.timeout_ms) and (is_unwanted or self._has_outdated_timeout)
 
     @property
     def _has_outdated_timeout(self) -> bool:
         return self._last_command is not None and self._requested_timeout_s != self.wanted_timeout_s
 
-    def set_fencing_reliance(self, wanted_ms: int, *, pair: bool) -> None:
-        """Record whether fencing relies on the watchdog; *wanted_ms* is `stonith-watchdog-timeout`.
+    @property
+    def _can_promise(self) -> bool:
+        """Return whether fencing wants to rely on the watchdog, and it is armed for that."""
+        is_long_enough = self.fencing_wait_ms < 0 or self.fencing_wait_ms > self.timeout_ms
+        is_offered = bool(self.timeout_ms) and not self.is_withdrawn and not self.is_leaving
+        return is_offered and is_long_enough
 
-        The value 0 means no, and a negative one lets the node choose the timeout. A two-node
-        cluster never relies on it: if the link failed, both nodes would reset themselves.
-        """
-        is_long_enough = wanted_ms < 0 or wanted_ms > self.timeout_ms
-        is_offered = bool(self.timeout_ms) and not self.is_withdrawn
-
-        # A fault does not end the reset on loss of quorum. Some node may have missed the news.
-        self._is_relied_on = bool(wanted_ms) and not pair and is_offered and is_long_enough
-
-    def on_attribute_sent(self, value: str) -> None:
-        """Record that *value* is being sent as this node's attribute.
-
-        Other nodes may receive it, and rely on it, before its delivery is confirmed here.
-        """
-        self._may_peers_rely = self._may_peers_rely or value.endswith(QUORUM_SUFFIX)
-        self._is_announced = self._is_announced or bool(value)
-
-    def on_attribute_delivered(self, value: str) -> None:
-        """Record the attribute *value* that all other nodes have received."""
-        self._may_peers_rely = value.endswith(QUORUM_SUFFIX)
-        self._is_announced = bool(value)
+    def decide_promise(self, *, is_lease_fresh: bool) -> None:
+        """Begin or end the promise. A fault does not end it, as some node may miss the news."""
+        # With an old lease, the deadline that the promise sets may have passed already.
+        self._is_promising = self._can_promise and (self._is_promising or is_lease_fresh)
 
     @property
-    def attribute(self) -> tuple[str, str]:
-        """Return the node attribute for the others; its value is empty unless a watchdog works."""
-        if not self.timeout_ms or self.is_withdrawn or self.health.fault:
-            return WATCHDOG, ""
-        suffix = QUORUM_SUFFIX if self._is_relied_on else ""
-        return WATCHDOG, f"{self.timeout_ms}{suffix}"
+    def awaits_lease(self) -> bool:
+        """Return whether only a fresh lease is missing for the promise."""
+        return self._can_promise and not self._is_promising
 
-    def next_commands(self, now: Now, *, quorate: bool) -> list[Guard]:
-        """Return the command for the heart, if it has changed: `PET` feeds, `BITE` resets."""
+    @property
+    def needs_lease(self) -> bool:
+        """Return whether the watchdog is armed, and other nodes may rely on this node's lease."""
+        return bool(self.timeout_ms) and (self._is_promising or self._promise.is_binding)
+
+    @property
+    def attribute(self) -> str:
+        """Return the value of `#watchdog`."""
+        # Without a value, the scheduler would move services away as soon as maintenance ends.
+        if self._is_dormant:
+            return PAUSED
+        if not self.timeout_ms or self.is_withdrawn or self.health.fault:
+            return ""
+
+        suffix = QUORUM_SUFFIX if self._is_promising else ""
+        return f"{self.timeout_ms}{suffix}"
+
+    def next_commands(self, now: Now, *, quorate: bool, feed_until_ms: int | None) -> list[Guard]:
+        """Return the commands for the heart, if they have changed: `PET` feeds, `BITE` resets."""
         if self.stops_by_ms is not None and now.ms >= self.stops_by_ms:
             self.stops_by_ms = None
             self._are_stops_overdue = True
@@ -151,32 +166,30 @@ class WatchdogPolicy:
         if self._last_command is None:
             self._requested_timeout_s = self.wanted_timeout_s
 
-        # Reset on loss of quorum also while a withdrawal is on its way, because the others rely on
-        # the old attribute value until all have received the new one.
-        is_reset_expected = self._is_relied_on or self._may_peers_rely
-        must_reset = self._are_stops_overdue or (is_reset_expected and not quorate)
-        if must_reset and self.timeout_ms:
+        if (self._are_stops_overdue or self.is_reset_ordered) and self.timeout_ms:
             return self._command(Watch.BITE)
 
-        # Change the timeout only once no node knows the old one. A node that still knew a shorter
-        # timeout would take over before the reset.
-        if self._has_outdated_timeout and quorate and not self._is_announced:
+        # Disarm only once no node believes in the watchdog. Such a node would take over from a
+        # daemon that has crashed, or before a longer timeout has passed.
+        commands: list[Guard] = []
+        must_rearm = self.is_withdrawn or self._has_outdated_timeout
+        if must_rearm and quorate and not self._promise.is_believed_armed:
             self.timeout_ms = 0
             self._requested_timeout_s = self.wanted_timeout_s
-            return [*self._command(Watch.DISARM), *self._command(Watch.PET)]
-
-        # Disarm only once no node believes in the watchdog. Such a node would take over from a
-        # daemon that has crashed.
-        if self.is_withdrawn and quorate and not self._is_announced:
-            self.timeout_ms = 0
-            return self._command(Watch.DISARM)
+            commands += self._command(Watch.DISARM)
 
         self._end_test_if_due(now)
         if self.test_began_ms is not None:
-            return self._command(Watch.TEST)
+            return self._command(Watch.TEST, feed_until_ms)
 
-        was_testing = self._last_command is not None and self._last_command.watch is Watch.TEST
-        return self._command(Watch.PET) if quorate or was_testing else []
+        last_watch = self._last_command.watch if self._last_command is not None else Watch.DISARM
+        is_feeding = bool(self.timeout_ms) and last_watch in (Watch.PET, Watch.TEST)
+        may_arm = quorate and (bool(self.timeout_ms) or not self.is_paused)
+        if is_feeding or may_arm:
+            commands += self._command(Watch.PET, feed_until_ms)
+        elif self.is_paused and last_watch is not Watch.DISARM:
+            commands += self._command(Watch.DISARM)  # the heart is still looking for a device
+        return commands
 
     def _end_test_if_due(self, now: Now) -> None:
         """End the test here, because the command that started it may have been killed."""
@@ -208,15 +221,15 @@ class WatchdogPolicy:
         """Disarm the watchdog, because no resource runs here that others could take over."""
         # Stay armed after a failed or overdue stop. Only a reset can still end that resource before
         # it starts elsewhere.
-        if self._has_failed_stop or self._are_stops_overdue:
+        if self._has_failed_stop or self._are_stops_overdue or self.is_reset_ordered:
             return []
         return [] if self._last_command is None else self._command(Watch.DISARM)
 
-    def _command(self, watch: Watch) -> list[Guard]:
+    def _command(self, watch: Watch, feed_until_ms: int | None = None) -> list[Guard]:
         if watch is not Watch.TEST:
             self.cancel_test()
 
-        command = Guard(watch, self.search, self._requested_timeout_s)
+        command = Guard(watch, self.search, self._requested_timeout_s, feed_until_ms or 0)
         if command == self._last_command:
             return []
         self._last_command = command

@@ -496,9 +496,10 @@ class World:
                 self._save_attributes(text)
             case out.NotifyServiceManager(text, ready):
                 notify(text, ready=ready)
-            case out.ResetMachine(why):
+            case out.ResetMachine(why, powers_off):
                 log("world", f"resetting this machine: {why}", Priority.ERROR)
-                log("world", f"the machine cannot be reset: {reset_machine()}", Priority.ERROR)
+                failure = reset_machine(powers_off=powers_off)
+                log("world", f"the machine cannot be reset: {failure}", Priority.ERROR)
             case out.BeginRemote(status):  # before `ExitDaemon`, of which it is a subclass
                 self._spawn_task(self._begin_remote(status))
             case out.ExitDaemon(status):

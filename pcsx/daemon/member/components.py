@@ -68,6 +68,7 @@ from pcsx.daemon.member.state_repair import StateRepair
 from pcsx.daemon.member.state_writer import StateWriter
 from pcsx.daemon.member.stop_deadlines import StopDeadlines
 from pcsx.daemon.member.ticket_keeper import TicketKeeper
+from pcsx.daemon.member.watchdog_keeper import WatchdogKeeper
 from pcsx.daemon.owners import EventHandler
 from pcsx.daemon.ports.dialogue import Credentials
 from pcsx.daemon.ports.member import MemberPort
@@ -147,7 +148,7 @@ class MemberComponents:
         own_executor = executor.Executor(
             host,
             children=job_ids(lambda exited, now: self._observers.review_exit(exited, now)),
-            sees_lease=lambda term, now: ring.log.sees_lease(term, now) or state.runs_alone,
+            sees_lease=self._may_start,
             metadata=metadata,
             fenced_since=lambda wall_s: state.ledger.fenced_since(wall_s),
             is_duplicable=state.is_duplicable,
@@ -243,6 +244,9 @@ class MemberComponents:
             )
         )
         self.forwards = add(Forwards(boot, state, proposals, member_port))
+        self.watchdog = add(
+            WatchdogKeeper(state, ring, local, fences.fencer, proposals, member_port)
+        )
         self.shutdown = add(
             Shutdown(
                 state_writer=writer,
@@ -250,6 +254,7 @@ class MemberComponents:
                 local=local,
                 fencer=fences.fencer,
                 takeover=takeover,
+                watchdog=self.watchdog,
                 member_port=member_port,
             )
         )
@@ -398,6 +403,13 @@ class MemberComponents:
         )
 
     # --- callbacks of the parts -------------------------------------------------------------------
+
+    def _may_start(self, term: int, now: Now) -> bool:
+        """Return whether a resource may start here on an order of *term*."""
+        # Without the watchdog's lease, the heart may be feeding without a deadline.
+        if self.watchdog.lease.is_lost:
+            return False
+        return self.ring.log.sees_lease(term, now) or self.cluster_state.runs_alone
 
     def set_attributes(self, event: attrs.AttributeEvent, now: Now) -> list[Effect]:
         """Apply a change of transient attributes, and send those that need no dampening."""

@@ -210,8 +210,8 @@ class Member(MemberComponents):
                 self.fences.pair.record_stall(until_ms)
                 return []
             case events.HeartSays(Armed() as report):
-                self.shutdown.watchdog_policy.on_armed(report)
-                return self.shutdown.update_watchdog(now)
+                self.watchdog.policy.on_armed(report)
+                return self.watchdog.update(now)
             case events.HeartSays(HeartStats(text=text)):
                 stats = json.loads(text)
                 return [
@@ -373,7 +373,7 @@ class Member(MemberComponents):
                     effects += self.state_repair.disk_changed(effect, now)
                 case port.Left():
                     effects += [
-                        *self.shutdown.dismiss_watchdog(),
+                        *self.watchdog.dismiss(),
                         SendToHeart(Unconfigure()),
                         LeftRing(),
                     ]
@@ -532,7 +532,7 @@ class Member(MemberComponents):
                 effects += self.shutdown.quorum_lost(now)
             else:
                 effects += self.shutdown.quorum_gained(now)
-            effects += self.shutdown.update_watchdog(now)
+            effects += self.watchdog.update(now)
             self.keys.rotation.quorum_changed(quorate=quorum.quorate, now=now)
         return effects + self.control(dc.MembershipChanged("quorum changed"), now)
 
@@ -547,7 +547,7 @@ class Member(MemberComponents):
         self._use_name(str(config.node(self.me).name))
         self.takeover.set_timers(config)
         effects = self.keys.configured(now) + self.fence_evidence.schedule_report(config, now)
-        effects += [*self.proposals.next_edit(now), *self.shutdown.update_watchdog(now)]
+        effects += [*self.proposals.next_edit(now), *self.watchdog.update(now)]
 
         last_ended_boot = config.node(self.me).over
         # Boot numbers only grow, so a higher one means that this disk was cloned or restored.

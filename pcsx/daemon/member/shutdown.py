@@ -10,8 +10,9 @@ stop resources itself), and `leaving`. A *record* is an entry in this node's ope
 resource without one counts as stopped once the node has left.
 
 A rejected node stops everything and ends its boot. A node that stops its resources for lack of
-quorum stays and resumes when quorum returns, unless the policy is `fence`. Where other nodes
-rely on the stops finishing in time, the watchdog resets the machine if they do not.
+quorum or of its watchdog's lease stays, and resumes when that returns, unless the policy is
+`fence`. Where other nodes rely on the stops finishing in time, the watchdog resets the machine if
+they do not.
 """
 
 from __future__ import annotations
@@ -21,27 +22,25 @@ from datetime import datetime
 from typing import Final
 
 from pcsx.cib import Cib
-from pcsx.cib.edit.procedures import watchdog_tests
 from pcsx.cib.properties.cluster_options import QuorumPolicy, cluster_options
 from pcsx.cib.resources.left_alone import instances_of, left_alone, nodes_left_alone
 from pcsx.cib.resources.stop_time import StopRules, needed_by, stop_rules_of, with_removed
-from pcsx.common.fencing_hardware import WATCHDOG_HEALTH
 from pcsx.daemon.effects import Effect, LeftRing, ResetMachine, SendToHeart
 from pcsx.daemon.executor import executor
 from pcsx.daemon.executor.local_node import LocalNode
 from pcsx.daemon.executor.parting_probes import REPORT_MS, PartingProbes
 from pcsx.daemon.fencing.fencer import Fencer
-from pcsx.daemon.fencing.watchdog_policy import WatchdogPolicy
-from pcsx.daemon.fencing.watchdog_timeout import cluster_timeout_s
+from pcsx.daemon.fencing.watchdog_lease import LeaseState
 from pcsx.daemon.member.state_writer import StateWriter
+from pcsx.daemon.member.watchdog_keeper import LeaseLost, LeaseRegained, WatchdogKeeper
+from pcsx.daemon.ports.controller import ReplanNeeded
 from pcsx.daemon.ports.member import MemberPort
-from pcsx.daemon.ports.part import CibApplied, MemberPart, MessageHandler, NewsHandler, StatusStored
+from pcsx.daemon.ports.part import MemberPart, MessageHandler, NewsHandler
 from pcsx.daemon.state import left_running, messages
-from pcsx.daemon.state.node_states import WATCHDOG
 from pcsx.daemon.state.records import ActionOrder
 from pcsx.daemon.state.takeover_wait import Takeover
 from pcsx.ring import port
-from pcsx.ring.quorum import Voters, keep_ms
+from pcsx.ring.quorum import keep_ms
 from pcsx.ring.ring import Ring
 from pcsx.ring.transport.frames import Unconfigure
 from pcsx.values import Now, earlier, parse_bool
@@ -70,6 +69,7 @@ class Shutdown(MemberPart):
         local: LocalNode,
         fencer: Fencer,
         takeover: Takeover,
+        watchdog: WatchdogKeeper,
         member_port: MemberPort,
     ) -> None:
         self._state_writer = state_writer
@@ -78,9 +78,9 @@ class Shutdown(MemberPart):
         self._local = local
         self._fencer = fencer
         self._takeover = takeover
+        self._watchdog = watchdog
         self._member_port = member_port
 
-        self.watchdog_policy = WatchdogPolicy()
         self.rules = StopRules(stops=False, takeover="never", limits=(), before=())
         self.leaving = False
         """Whether the ring has been told to leave, which is the last stage."""
@@ -121,16 +121,15 @@ class Shutdown(MemberPart):
         """The duplicable resources that were spared when the others stopped without quorum."""
 
     def message_handlers(self) -> Mapping[type, MessageHandler]:
-        """Return the handlers of orders to leave, and of the attribute of the watchdog."""
+        """Return the handlers of orders to leave."""
         return {
             messages.StopRequested: self._on_stop_requested,
             messages.NodeReleased: self._on_released,
-            messages.AttributesChanged: self._on_attributes,
         }
 
     def news_handlers(self) -> Mapping[type, NewsHandler]:
-        """Return the handlers that keep the watchdog and its attribute up to date."""
-        return {CibApplied: lambda _, now: self.update_watchdog(now), StatusStored: self._on_status}
+        """Return the handlers of the watchdog's lease."""
+        return {LeaseLost: self._on_lease_lost, LeaseRegained: self._on_lease_regained}
 
     def read_settings(self, cib: Cib) -> None:
         """Read how resources are stopped without quorum, if other nodes rely on that."""
@@ -155,9 +154,7 @@ class Shutdown(MemberPart):
     @property
     def deadline_ms(self) -> int | None:
         """Return when `tick` is due."""
-        due_ms = earlier(self.watchdog_policy.stops_by_ms, self._dc_timeout_ms)
-        due_ms = earlier(due_ms, self.watchdog_policy.test_ends_ms)
-        due_ms = earlier(due_ms, self.quorum_due_ms)
+        due_ms = earlier(self._dc_timeout_ms, self.quorum_due_ms)
         return earlier(due_ms, earlier(self._leave_at_ms, self._probe_check_ms))
 
     @property
@@ -182,11 +179,8 @@ class Shutdown(MemberPart):
         return self._shutdown_since_ms if is_alone else self._dc_check_ms
 
     def tick(self, now: Now) -> list[Effect]:
-        """Check the watchdog, leave, or stop the resources here, if that is due."""
+        """Leave, or stop the resources here, if that is due."""
         effects: list[Effect] = []
-        watchdog_ms = earlier(self.watchdog_policy.stops_by_ms, self.watchdog_policy.test_ends_ms)
-        if watchdog_ms is not None and watchdog_ms <= now.ms:
-            effects += self.update_watchdog(now)
         if self._leave_at_ms is not None and self._leave_at_ms <= now.ms:
             self._leave_at_ms = None
             effects += self.leave(now)
@@ -267,9 +261,18 @@ class Shutdown(MemberPart):
             return self._stop_without_dc(now)
 
         # A leaving node is not probed: resources without a record would be started elsewhere.
-        reports = self._member_port.apply_local_effects(self._local.report_unrecorded(now), now)
+        effects = self._member_port.apply_local_effects(self._local.report_unrecorded(now), now)
+
+        # `leave` would do this too, but if all nodes are stopping, quorum may be gone by then.
+        if self._watchdog.policy.needs_lease and self._leaves_resources_running:
+            effects += self._watchdog.withdraw(now)
+
         self._has_announced_shutdown = True
-        return [*reports, *self._report_shutdown(str(now.wall_s), now)]
+        return [*effects, *self._report_shutdown(str(now.wall_s), now)]
+
+    @property
+    def _leaves_resources_running(self) -> bool:
+        return not self._spared_resources(()).isdisjoint(self._local.history.left_running)
 
     def _is_changing_resources(self, now: Now) -> bool:
         return any(operation.task != "monitor" for operation in self._local.executor.in_flight(now))
@@ -358,6 +361,13 @@ class Shutdown(MemberPart):
                 self._leave_at_ms = now.ms + CHECK_MS
                 return []
 
+        # The watchdog is about to be disarmed, so nobody may take it as proof that these stopped.
+        lease = self._watchdog.lease.state
+        is_promised = lease is LeaseState.HELD and bool(self._local.history.left_running)
+        if is_promised or lease is LeaseState.LOST:
+            self._leave_at_ms = now.ms + CHECK_MS
+            return self._watchdog.withdraw(now)
+
         # The others expect a node with `shutdown` to run nothing, so withdraw it before leaving.
         if self._has_announced_shutdown and self._has_unrecorded_resources:
             self._has_announced_shutdown = False
@@ -409,9 +419,9 @@ class Shutdown(MemberPart):
         is_unfenced = not self._cluster_state.fencing and not self._ring.log.solo.partner
         stops = (self._must_exit or is_unfenced) and rules.stops_on(self._cluster_state.me)
         # The services of a node that runs Pacemaker depend on Pacemaker's quorum, not on ours.
-        self._state_writer.set_stops_resources(stops and not self._cluster_state.runs_pacemaker)
-        if not self._cluster_state.stops_resources:
+        if not stops or self._cluster_state.runs_pacemaker:
             return []
+        self._state_writer.set_stops_resources(True)
 
         # The others wait for as long as this node could have kept quorum, and then for its stops.
         # A reset before that, or when they never take over, would be downtime for nothing.
@@ -444,27 +454,70 @@ class Shutdown(MemberPart):
         """Stop the resources that need quorum, in the configured order and time limits."""
         rules = self.rules
         unprobed = self._missing_probes
+        stop = executor.StopAll(
+            why,
+            limits=rules.limits,
+            before=rules.before,
+            unprobed=unprobed,
+            spared=self._keep_duplicable(unprobed),
+        )
+        return self._member_port.run(stop, now)
+
+    def _keep_duplicable(self, unprobed: tuple[ActionOrder, ...]) -> frozenset[str]:
+        """Note and return the resources that may keep running, as a second copy does no harm."""
         if not self._must_exit:
             local_resources = {*self._local.history.resources, *self._local.executor.active}
             local_resources |= {order.resource for order in unprobed}
             self._kept_running = frozenset(
                 filter(self._cluster_state.is_duplicable, local_resources)
             )
+        return self._kept_running
+
+    def _on_lease_lost(self, lost: LeaseLost, now: Now) -> list[Effect]:
+        """Stop all that must run once, managed or not, before the watchdog fires."""
+        if self.leaving:  # `leave` has made sure that nothing is running
+            self._watchdog.lease.on_services_stopped()
+            return self._watchdog.update(now)
+
+        self._state_writer.set_stops_resources(True)
+        probes = self._all_probes()
+        why = "the watchdog's lease has ended"
+        return self._stop_by_force(why, lost.kill_at_ms, probes, self._keep_duplicable(probes), now)
+
+    def _all_probes(self) -> tuple[ActionOrder, ...]:
+        """Return probes for all that may be running here unnoticed, also if started by hand."""
+        return self._local.thorough_probes(self._cluster_state.ledger.replica.cib)
+
+    def _stop_by_force(
+        self,
+        why: str,
+        kill_at_ms: int,
+        probes: tuple[ActionOrder, ...],
+        spared: frozenset[str],
+        now: Now,
+    ) -> list[Effect]:
+        rules = self._stop_rules(self._cluster_state.ledger.replica.cib)
         stop = executor.StopAll(
             why,
             limits=rules.limits,
             before=rules.before,
-            unprobed=unprobed,
-            spared=self._kept_running,
+            unprobed=probes,
+            spared=spared,
+            kill_at_ms=kill_at_ms,
         )
         return self._member_port.run(stop, now)
 
+    def _on_lease_regained(self, _news: LeaseRegained, now: Now) -> list[Effect]:
+        note = port.Note("node", "the watchdog's lease has been renewed", port.Priority.NOTICE)
+        effects = [note, *self.quorum_gained(now)]
+        return effects + self._member_port.control(ReplanNeeded("this node has its lease"), now)
+
     def quorum_gained(self, now: Now) -> list[Effect]:
-        """Start executing orders again, unless this boot ends because of the lost quorum."""
+        """Start executing orders again, unless this boot ends or has no lease yet."""
         self._awaits_quorum = False
         if not self._cluster_state.stops_resources or self._must_exit:
             return []
-        return self._resume(now)
+        return [] if self._watchdog.lease.is_lost else self._resume(now)
 
     def _resume(self, now: Now) -> list[Effect]:
         """Execute the DC's orders again."""
@@ -472,7 +525,7 @@ class Shutdown(MemberPart):
         # Call off the reset, unless this node was rejected. A member reports what it is running,
         # but the services of a rejected node are taken over.
         if not self.verdict:
-            self.watchdog_policy.cancel_stop_deadline()
+            self._watchdog.policy.cancel_stop_deadline()
 
         kept = self._kept_running
         self._kept_running = frozenset()
@@ -480,9 +533,9 @@ class Shutdown(MemberPart):
             return []
         effects = self._member_port.run(executor.Resume(), now)
 
-        # Have the spared resources probed again. `StopAll` has cancelled their monitors, which the
-        # DC orders again only after a probe.
-        for resource in sorted(kept):
+        # Have the resources that were not stopped probed again. `StopAll` has cancelled their
+        # monitors, which the DC orders again only after a probe.
+        for resource in sorted({*kept, *self._local.unmonitored()}):
             cleaned = self._local.clean(resource, refresh=True, keeps_deleted=False)
             effects += self._member_port.apply_local_effects(cleaned, now)
         return effects
@@ -492,7 +545,7 @@ class Shutdown(MemberPart):
         me = self._cluster_state.me
         if not self.is_maintenance:
             stop_ms = self._takeover.stop_ms(me, self._cluster_state.node_table.nodes.get(me))
-            self.watchdog_policy.expect_stops(since_ms + stop_ms)
+            self._watchdog.policy.expect_stops(since_ms + stop_ms)
 
     def on_rejected(self, kind: str, reason: str, now: Now) -> list[Effect]:
         """Stop all resources and end this boot, because the other nodes reject it."""
@@ -505,11 +558,20 @@ class Shutdown(MemberPart):
         self.verdict = kind
         self.reason = reason
         self._stopping = True
-        if kind == "FENCED" and self._cluster_state.options.fence_reaction == "panic":
+
+        # The others could not know that the services had stopped in time.
+        has_stopped = self._watchdog.lease.state is LeaseState.CLEARED
+        panics = self._cluster_state.options.fence_reaction == "panic"
+        if kind == "FENCED" and panics and not has_stopped:
             return [note, ResetMachine(f"this node was fenced but is still running: {reason}")]
+
         self._set_stop_deadline(now.ms)
         why = f"the other nodes have rejected this node: {reason}"
-        return [note, *self._stop_all(why, now), *self.update_watchdog(now)]
+        if kind == "FENCED":  # the services may be running elsewhere, as after a pause
+            stops = self._stop_by_force(why, now.ms, self._all_probes(), frozenset(), now)
+        else:
+            stops = self._stop_all(why, now)
+        return [note, *stops]
 
     def all_stopped(self, failed: tuple[str, ...], now: Now) -> list[Effect]:
         """Continue after all resources were stopped. Those in *failed* may still be running."""
@@ -518,10 +580,16 @@ class Shutdown(MemberPart):
         )
 
         self.failed = failed
-        self.watchdog_policy.on_stops_finished(has_failed=bool(failed))
-        effects: list[Effect] = [note, *self.update_watchdog(now)]
+        watchdog = self._watchdog
+        watchdog.policy.on_stops_finished(has_failed=bool(failed))
         if not failed:
-            effects += self.dismiss_watchdog()
+            watchdog.lease.on_services_stopped()
+        effects: list[Effect] = [note, *watchdog.update(now)]
+
+        # While other nodes rely on the watchdog, it stays armed until this boot ends.
+        is_exiting = bool(self.verdict) or self._must_exit
+        if not failed and (is_exiting or not watchdog.policy.needs_lease):
+            effects += watchdog.dismiss()
 
         if self.verdict == "FENCED" and failed:
             # The others may already be running these resources, so reset the machine at once.
@@ -548,76 +616,3 @@ class Shutdown(MemberPart):
         if self._kept_running and not failed:
             effects += self._resume(now)
         return effects
-
-    # --- the watchdog -----------------------------------------------------------------------------
-
-    def update_watchdog(self, now: Now) -> list[Effect]:
-        """Arm or disarm the watchdog as needed, and report its state to the other members."""
-        watchdog_policy = self.watchdog_policy
-        options = self._cluster_state.options
-        watchdog_policy.search = options.watchdog_search
-        watchdog_policy.wanted_timeout_s = cluster_timeout_s(
-            self._cluster_state.config, options.watchdog_timeout_ms
-        )
-        if watchdog_policy.timeout_ms:
-            tests = watchdog_tests(self._cluster_state.ledger.replica.cib)
-            watchdog_policy.last_test = tests.get(self._cluster_state.name)
-
-        # Reading the fencing settings after a change costs time: do it only with an armed watchdog.
-        is_relevant = bool(watchdog_policy.timeout_ms) and self._cluster_state.fencing
-        wanted_ms = (
-            self._fencer.known.devices.watchdog_ms(self._cluster_state.name) if is_relevant else 0
-        )
-        watchdog_policy.set_fencing_reliance(wanted_ms, pair=bool(self._ring.log.solo.partner))
-        guards = watchdog_policy.next_commands(now, quorate=self._cluster_state.quorum.quorate)
-        effects: list[Effect] = [SendToHeart(guard) for guard in guards]
-        return [*effects, *self._report_watchdog(now)]
-
-    def _report_watchdog(self, now: Now) -> list[Effect]:
-        """Send those of the watchdog's attributes that have changed."""
-        policy = self.watchdog_policy
-        attributes = (policy.attribute, (WATCHDOG_HEALTH, policy.health.encode()))
-        changes = tuple(
-            (name, value)
-            for name, value in attributes
-            if self._local.attributes.get(name, "") != value
-        )
-        if not changes:
-            return []
-
-        self._local.set(changes)
-        policy.on_attribute_sent(policy.attribute[1])
-        if self._cluster_state.view is None:
-            return []
-
-        # Send it as a SAFE message. Its delivery here ends the previous promise, so all others must
-        # have it by then.
-        changed = messages.AttributesChanged(self._cluster_state.me, changes)
-        return self._member_port.step_ring(port.Multicast(messages.encode(changed), safe=True), now)
-
-    def _on_status(self, status: StatusStored, now: Now) -> list[Effect]:
-        if status.node != self._cluster_state.me:
-            return []
-        return self._on_watchdog_reported(dict(status.attributes).get(WATCHDOG, ""), now)
-
-    def _on_attributes(
-        self, sender: int, changed: messages.AttributesChanged, now: Now
-    ) -> list[Effect]:
-        is_own = changed.node == sender == self._cluster_state.me
-        if is_own and WATCHDOG in (attributes := dict(changed.attributes)):
-            return self._on_watchdog_reported(attributes[WATCHDOG], now)
-        return []
-
-    def _on_watchdog_reported(self, value: str, now: Now) -> list[Effect]:
-        # Count the delivery only in a view whose members are a quorum. A node that was just cut off
-        # delivers to itself, while the others rely on the old value.
-        state = self._cluster_state
-        if not Voters(state.config).have_quorum(state.members):
-            return []
-
-        self.watchdog_policy.on_attribute_delivered(value)
-        return self.update_watchdog(now) if self.watchdog_policy.is_withdrawn else []
-
-    def dismiss_watchdog(self) -> list[Effect]:
-        """Disarm the watchdog, unless only a reset can stop a resource that is still running."""
-        return [SendToHeart(guard) for guard in self.watchdog_policy.disarm()]

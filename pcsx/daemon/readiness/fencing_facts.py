@@ -12,7 +12,8 @@ from pcsx.daemon.fencing.power_watch import cuts_power
 from pcsx.daemon.readiness.fence_evidence import fencing_checksum
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.readiness_reports import read_fence_evidence
-from pcsx.daemon.state.takeover_wait import watchdog_wait_ms
+from pcsx.daemon.state.takeover_wait import is_watchdog_usable
+from pcsx.daemon.state.watchdog_attribute import PAUSED
 from pcsx.readiness.fence_readiness import FenceDeviceFacts, FencingFacts, PastFencing
 from pcsx.text.released_texts import NO_POWER
 
@@ -53,7 +54,10 @@ def fencing_facts(
     existing = filter(None, (devices.get(id) for level in levels for id in level))
     reports = {member: read_fence_evidence(state, id) or {} for id, member in members.items()}
     evidence = {member: report[name] for member, report in reports.items() if name in report}
-    wait_ms = watchdog_wait_ms(nodes.get(target), wanted_ms=devices.watchdog_ms(name), keep_ms=0)
+    announced = state.watchdog_of(target)
+    wanted_ms = devices.watchdog_ms(name)
+    # A paused watchdog is armed again when maintenance ends, and nothing fails over until then.
+    is_paused = bool(wanted_ms) and announced.value == PAUSED
     attributes = nodes[target].attributes if target in nodes else {}
     watchdog_health = WatchdogHealth.decode(attributes.get(WATCHDOG_HEALTH, ""))
     is_uncovered = not devices.devices or (target in members and not covering(name, devices))
@@ -64,12 +68,12 @@ def fencing_facts(
         levels=levels,
         devices={device.id: device_facts(device) for device in existing},
         are_levels_pending=devices.is_unmatched(name),
-        has_watchdog=wait_ms is not None,
+        has_watchdog=is_paused or is_watchdog_usable(announced, wanted_ms=wanted_ms),
         is_reported_as_uncovered=is_uncovered,
         evidence=evidence,
         basis=fencing_checksum(known, name) if evidence else "",
         history=[*_past_fencings(state, target)],
-        watchdog_health=watchdog_health if devices.watchdog_ms(name) else WatchdogHealth(),
+        watchdog_health=watchdog_health if wanted_ms else WatchdogHealth(),
     )
 
 

@@ -20,7 +20,7 @@ def check(context: RequestContext, request: CheckWatchdog, now: Now) -> list[Eff
     def serve(member: Member) -> list[Effect]:
         if request.can_start:
             _require_testable(member)
-        return context.ok(_describe_test(member.shutdown.watchdog_policy, now))
+        return context.ok(_describe_test(member.watchdog.policy, now))
 
     return context.on_node(request.node, serve, now)
 
@@ -29,14 +29,14 @@ def test(context: RequestContext, request: TestWatchdog, now: Now) -> list[Effec
     """Start or cancel a test, and reply with its state."""
 
     def serve(member: Member) -> list[Effect]:
-        policy = member.shutdown.watchdog_policy
+        policy = member.watchdog.policy
         if request.cancel:
             policy.cancel_test()
         else:
             _require_testable(member)
             policy.start_test(now)
 
-        effects = member.shutdown.update_watchdog(now)
+        effects = member.watchdog.update(now)
         return [*effects, *context.ok(_describe_test(policy, now))]
 
     return context.on_node(request.node, serve, now)
@@ -44,15 +44,20 @@ def test(context: RequestContext, request: TestWatchdog, now: Now) -> list[Effec
 
 def _require_testable(member: Member) -> None:
     state = member.cluster_state
-    policy = member.shutdown.watchdog_policy
+    policy = member.watchdog.policy
 
+    if policy.is_paused:
+        raise Failed(
+            "watchdogs are disarmed while the cluster is in maintenance mode",
+            "To end it, run: pcsx property set maintenance-mode=false",
+        )
     if fault := describe_device_fault(policy.device_fault):
         raise Failed(f"the watchdog of {state.name} {fault}", STATUS_COMMAND)
     if not policy.timeout_ms:
         hint = STATUS_COMMAND if policy.search else f"To arm one, run: {ENABLE_COMMAND}"
         raise Failed(f"{state.name} has not armed a watchdog", hint)
 
-    # With watchdog fencing, that would reset all other nodes too.
+    # With watchdog fencing, that would stop the services of all other nodes.
     if not state.quorum.quorate or state.is_needed_for_quorum(state.me):
         text = f"the other nodes would have no quorum while {state.name} restarts"
         raise Failed(text, "To see the votes, run: pcsx quorum status")

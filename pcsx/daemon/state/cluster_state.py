@@ -67,7 +67,7 @@ from pcsx.daemon.state.fence_limits import (
 from pcsx.daemon.state.last_nodes import last_node_attributes
 from pcsx.daemon.state.ledger import Ledger
 from pcsx.daemon.state.left_running import covers, is_record
-from pcsx.daemon.state.node_states import LEFT_OUT, LOG, RUNS_PACEMAKER, WATCHDOG, NodeTable
+from pcsx.daemon.state.node_states import LEFT_OUT, LOG, RUNS_PACEMAKER, NodeTable
 from pcsx.daemon.state.open_orders import OpenOrders
 from pcsx.daemon.state.owed_notifications import OwedNotifications
 from pcsx.daemon.state.remote_registry import REMOTES_FROM, RemoteEntry
@@ -76,6 +76,8 @@ from pcsx.daemon.state.removed_guests import with_containers
 from pcsx.daemon.state.replicas import replica_attributes, with_attributes
 from pcsx.daemon.state.ring_nodes import with_ring_nodes
 from pcsx.daemon.state.solo_status import SoloStatus
+from pcsx.daemon.state.takeover_wait import is_watchdog_usable
+from pcsx.daemon.state.watchdog_attribute import WATCHDOG, WatchdogAnnounced
 from pcsx.readiness.known_faults import KnownFaults, with_known_faults
 from pcsx.readiness.reachability import unreachable_by_node
 from pcsx.ring.config import Address, RingConfig
@@ -140,7 +142,7 @@ class ClusterState:
     awaits_leader: bool = False
     """Whether quorum lacks only a leader's confirmation. `no-quorum-policy` waits for it."""
     stops_resources: bool = False
-    """Whether this node stops its resources because quorum is lost and nothing can fence."""
+    """Whether this node stops its resources without a DC, for lack of quorum or of a lease."""
     runs_pacemaker: bool = False
     """Whether Pacemaker is running on this node."""
     skew_s: dict[int, int] = field(default_factory=dict)
@@ -604,8 +606,9 @@ class ClusterState:
         cib = self.ledger.replica.cib
         if state.remote or not self.fencing or not may_be_fenced(dict(state.attributes), cib):
             return {}
-        # A watchdog never resets a responsive node. Every start would wait for that forever.
-        if self.options.watchdog_timeout_ms and not devices_of(cib).devices:
+        # Every start would wait forever for a fencing that nobody can carry out.
+        has_only_watchdogs = self.options.watchdog_timeout_ms and not devices_of(cib).devices
+        if has_only_watchdogs and not self.can_reset_itself(int(state.id)):
             return {WATCHDOG_ONLY: "true"}
         return {HOLDS_QUORUM: "true"} if self.is_needed_for_quorum(int(state.id)) else {}
 
@@ -697,6 +700,26 @@ class ClusterState:
         ):
             self._absent_cache = (cib, absent, with_stopped(cib, absent))
         return self._absent_cache[2]
+
+    def watchdog_of(self, id: int) -> WatchdogAnnounced:
+        """Return what node *id* has last announced about its watchdog, to a member or the log."""
+        node = self.node_table.nodes.get(id)
+        if node is None:
+            reported = WatchdogAnnounced(id, boot=0, serial=0, value="")
+        else:
+            reported = WatchdogAnnounced.of(id, node.boot.counter, node.attributes)
+
+        recorded = self.ledger.recorded_watchdog(id)
+        is_log_ahead = recorded is not None and recorded.is_newer_than(reported)
+        if recorded is not None and is_log_ahead and not self.is_clean_down(id):
+            return recorded
+        return reported
+
+    def can_reset_itself(self, id: int) -> bool:
+        """Return whether node *id* obeys an order to reset itself, with a watchdog as the proof."""
+        announced = self.watchdog_of(id)
+        wanted_ms = devices_of(self.ledger.replica.cib).watchdog_ms(self.name_of(id))
+        return bool(announced.serial) and is_watchdog_usable(announced, wanted_ms=wanted_ms)
 
     @property
     def has_watchdog(self) -> bool:

@@ -52,6 +52,7 @@ from pcsx.daemon.state.tokens import (
     TokenUsed,
     TrustFact,
 )
+from pcsx.daemon.state.watchdog_attribute import WatchdogAnnounced
 from pcsx.readiness.reachability import ReachRecord
 from pcsx.ring.codec import Codec
 from pcsx.text import typed_json
@@ -264,6 +265,7 @@ Fact = (
     | ReachRecord
     | LastNodesChanged
     | JobRecordSwapped
+    | WatchdogAnnounced
 )
 
 _CODEC: Final[Codec[Fact]] = Codec(
@@ -305,6 +307,8 @@ _CODEC: Final[Codec[Fact]] = Codec(
         104: ReachRecord,
         105: LastNodesChanged,
         111: JobRecordSwapped,
+        # From level 8 on:
+        120: WatchdogAnnounced,
     },
 )
 
@@ -412,6 +416,8 @@ class Ledger:
 
         self.fencings: dict[int, Fencing] = {}
         """Cases by number: the open ones, and the newest `HISTORY_MAX` closed ones."""
+        self.watchdogs: dict[int, WatchdogAnnounced] = {}
+        """What each node has last announced about its watchdog, once it has made a promise."""
         self.failure_fencings = FailureFencings()
         self.standby_failures: dict[int, StandbyFailed] = {}
         """The last failure for which each node was fenced as a broken standby."""
@@ -463,6 +469,8 @@ class Ledger:
             case FencingCause() | CausesForgotten():
                 self.failure_fencings.apply(fact)
                 self._forget_deleted_resources()
+            case WatchdogAnnounced(node) if fact.is_newer_than(self.watchdogs.get(node)):
+                self.watchdogs[node] = fact
             case StandbyFailed(node):
                 self.standby_failures[node] = fact
             case UnprovenChecks(new_keys, dropped):
@@ -588,6 +596,13 @@ class Ledger:
         for number in closed[:-HISTORY_MAX]:
             del self.fencings[number]
 
+    def recorded_watchdog(self, node: int) -> WatchdogAnnounced | None:
+        """Return what *node* has announced about its watchdog, unless a later boot is admitted."""
+        announced = self.watchdogs.get(node)
+        if announced is None or announced.boot < self.boots.admitted.get(node, 0):
+            return None
+        return announced
+
     def open_cases(self) -> list[Fencing]:
         """Return the open fencing cases, the oldest first."""
         return [case for _, case in sorted(self.fencings.items()) if not case.verdict]
@@ -634,6 +649,8 @@ class Ledger:
         if self.standby_failures:
             failures = sorted(self.standby_failures.items())
             plain["standby_failures"] = [astuple(failure) for _, failure in failures]
+        if self.watchdogs:
+            plain["watchdogs"] = [astuple(entry) for _, entry in sorted(self.watchdogs.items())]
         if self.unproven_checks:
             plain["unproven_checks"] = sorted(self.unproven_checks)
         if self.reach_records:
@@ -691,6 +708,8 @@ class Ledger:
         ledger.job_records = JobRecords(plain.get("job_records", ()))
         ledger.failure_fencings = FailureFencings(plain.get("failure_fencings", ()))
         ledger.standby_failures = restore_failures(plain.get("standby_failures", ()))
+        watchdogs = (WatchdogAnnounced(*row) for row in plain.get("watchdogs", ()))
+        ledger.watchdogs = {announced.node: announced for announced in watchdogs}
         ledger.unproven_checks = set(plain.get("unproven_checks", ()))
         records = typed_json.decode(list[ReachRecord], plain.get("reach_records", []))
         ledger.reach_records = {record.address: record for record in records}

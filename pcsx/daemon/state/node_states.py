@@ -42,7 +42,7 @@ from pcsx.daemon.state.make_record import record_of
 from pcsx.daemon.state.messages import LostNode, NodeStatus, Pairs
 from pcsx.daemon.state.records import STARTS, ActionOrder, OpRecord
 from pcsx.daemon.state.under_way import UNDER_WAY
-from pcsx.daemon.state.watchdog_attribute import weaker_watchdog
+from pcsx.daemon.state.watchdog_attribute import WATCHDOG, weaker_watchdog
 from pcsx.pe.transition import MOVES
 from pcsx.ring.transport.frames import Boot, ReachReason
 from pcsx.text.released_texts import ExitFact, exit_fact
@@ -50,12 +50,6 @@ from pcsx.values import NodeName, Now, parse_count
 
 FEATURE_SET: Final = "3.17.4"
 """The CIB feature set that our documents require: that of the oldest supported Pacemaker."""
-
-WATCHDOG: Final = "#watchdog"
-"""The node attribute with the timeout in ms of its armed watchdog.
-
-The suffix `:quorum` means that the watchdog resets the machine when quorum is lost.
-"""
 
 SHUTDOWN: Final = "shutdown"
 """The node attribute with the time since which the node wants to leave the ring."""

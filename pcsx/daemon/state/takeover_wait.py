@@ -13,8 +13,9 @@ from typing import Final
 
 from pcsx.cib.resources.stop_time import StopRules, worst_of
 from pcsx.common.lean import dataclass
-from pcsx.daemon.state.node_states import WATCHDOG, NodeStatusTable
-from pcsx.daemon.state.watchdog_attribute import parse_watchdog
+from pcsx.daemon.state.lease_times import LeaseTimes
+from pcsx.daemon.state.node_states import NodeStatusTable
+from pcsx.daemon.state.watchdog_attribute import WATCHDOG, WatchdogAnnounced, parse_watchdog
 from pcsx.ring.config import RingConfig
 from pcsx.ring.quorum import longest_keep_ms
 from pcsx.ring.transport.frames import ReachReason
@@ -167,48 +168,46 @@ class Takeover:
         return worst.chain_ms(times, parallel=PARALLEL_STOPS)
 
 
-def watchdog_wait_ms(
-    node_state: NodeStatusTable | None, *, wanted_ms: int, keep_ms: int
-) -> int | None:
-    """Return how long a watchdog takes to reset a node with *keep_ms* of quorum left; None: never.
+def is_watchdog_usable(announced: WatchdogAnnounced, *, wanted_ms: int) -> bool:
+    """Return whether fencing may rely on the watchdog of a node.
 
-    *wanted_ms* is `stonith-watchdog-timeout` (below 0: automatic). The watchdog must be known to be
-    armed and to reset the node on loss of quorum. With a timeout no longer than the watchdog's own,
-    the reset might come later than assumed, so the result is None.
+    *wanted_ms* is `stonith-watchdog-timeout` (below 0: automatic). If that is no longer than the
+    watchdog's own timeout, the reset might come later than the administrator assumes.
     """
-    watchdog_ms, resets_without_quorum = watchdog_of(node_state)
-    if not wanted_ms or not watchdog_ms or not resets_without_quorum:
-        return None
-
-    is_wanted_too_short = 0 < wanted_ms <= watchdog_ms
-    if is_wanted_too_short:
-        return None
-    return _add_drift_margin(keep_ms + max(wanted_ms, 2 * watchdog_ms))
+    timeout_ms, is_promise = parse_watchdog(announced.value)
+    return is_promise and bool(timeout_ms) and (wanted_ms < 0 or wanted_ms > timeout_ms)
 
 
 def watchdog_deadline_ms(
-    node_state: NodeStatusTable | None,
+    announced: WatchdogAnnounced,
     *,
     wanted_ms: int,
     keep_ms: int,
     contact_ms: int,
     lost_ms: int,
 ) -> int | None:
-    """Return when a lost node's watchdog must have reset it; None: never.
+    """Return when a lost node's services have stopped or its watchdog has fired; None: never.
 
-    The node keeps quorum for *keep_ms* from *contact_ms*, and has not been a member since
-    *lost_ms*.
+    Its lease was last renewed no later than *contact_ms*, and it has not been a member since
+    *lost_ms*. docs/internals/watchdogs.md explains the waits.
     """
-    after_contact_ms = watchdog_wait_ms(node_state, wanted_ms=wanted_ms, keep_ms=keep_ms)
-    # A member that has no quorum can still announce its watchdog, and stops feeding it only then.
-    after_loss_ms = watchdog_wait_ms(node_state, wanted_ms=wanted_ms, keep_ms=0)
-    if after_contact_ms is None or after_loss_ms is None:
+    if not is_watchdog_usable(announced, wanted_ms=wanted_ms):
         return None
-    return max(contact_ms + after_contact_ms, lost_ms + after_loss_ms)
+
+    timeout_ms, _ = parse_watchdog(announced.value)
+    if announced.serial:
+        wait_ms = max(LeaseTimes(keep_ms, timeout_ms).wait_ms, keep_ms + wanted_ms)
+        return contact_ms + _add_drift_margin(wait_ms)
+
+    # Below feature level 8, the node may run release 0.7, which feeds until it has lost quorum. It
+    # also makes its promise without quorum, and stops feeding only then.
+    reset_ms = max(wanted_ms, 2 * timeout_ms)
+    after_contact_ms = contact_ms + _add_drift_margin(keep_ms + reset_ms)
+    return max(after_contact_ms, lost_ms + _add_drift_margin(reset_ms))
 
 
 def watchdog_of(node_state: NodeStatusTable | None) -> tuple[int, bool]:
-    """Return the timeout (ms) of a node's armed watchdog, and whether loss of quorum triggers it.
+    """Return the timeout (ms) of a node's armed watchdog, and whether it is a promise.
 
     The timeout is 0 if no watchdog is armed.
     """

@@ -29,6 +29,7 @@ from pcsx.daemon.state.ledger import Fencing
 from pcsx.daemon.state.node_states import ALERT_FAULTS, FENCE_FAULTS, LOG
 from pcsx.daemon.state.readiness_reports import WAITS
 from pcsx.daemon.state.takeover_wait import watchdog_of
+from pcsx.daemon.state.watchdog_attribute import PAUSED, WATCHDOG
 from pcsx.replies import QuorumProgress
 from pcsx.ring.force_new import must_rejoin
 from pcsx.ring.transport.frames import Reach
@@ -281,8 +282,8 @@ def nodes_of(cluster_state: ClusterState) -> list[DaemonNode]:
     """Return each node of the cluster with its addresses and its state.
 
     `pending` means in the view but not online, and `clean` means in the view or known to be down.
-    `log` is why the node is not fully replicating the log, and `watchdog_bites` says whether loss
-    of quorum resets it. `why` and `since_s` describe the loss of a node that is not in the view.
+    `log` is why the node is not fully replicating the log, and `watchdog_bites` is whether fencing
+    relies on its watchdog. `why` and `since_s` describe the loss of a node that is not in the view.
     """
     nodes: list[DaemonNode] = []
     for node in cluster_state.config.nodes:
@@ -314,6 +315,7 @@ def nodes_of(cluster_state: ClusterState) -> list[DaemonNode]:
                 "health_fields": fields_in(attributes),
                 "watchdog_ms": watchdog_ms,
                 "watchdog_bites": resets_without_quorum,
+                "watchdog_paused": attributes.get(WATCHDOG) == PAUSED,
                 "watchdog_fault": WatchdogHealth.decode(
                     attributes.get(WATCHDOG_HEALTH, "")
                 ).fault.value,

@@ -348,6 +348,8 @@ class Guard:
     search: WatchdogSearch = WatchdogSearch.NONE
     timeout_s: int = 0
     """The cluster's timeout for the next arming, or 0. One in `pcsx.toml` overrides it."""
+    feed_until_ms: int = 0
+    """When the node's lease allows no more feeds; 0: there is no such time."""
 
 
 ToHeart = (

@@ -3,9 +3,9 @@
 A call to a driver can fail, or block for as long as a BMC is silent. The calls therefore run
 outside the heart's loop, one at a time, and their results return as events.
 
-Other nodes assume that this node is reset within twice the watchdog's timeout after it has lost
-quorum. After a failed feed the timer may not be running, and a late feed starts it later than
-assumed. Two things keep the assumption true:
+Other nodes assume that this node is reset soon after its lease allows no more feeds, unless its
+services have stopped. After a failed feed the timer may not be running, and a late feed starts it
+later than assumed. Two things keep the assumption true:
 
 - The fault is reported to the brain, which tells the others not to rely on the watchdog.
 - That message might not reach them. So whenever the heart stops feeding in order to be reset, and
@@ -14,6 +14,7 @@ assumed. Two things keep the assumption true:
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Final
 
 from pcsx.common.fencing_hardware import LATEST_RESET, WatchdogFault
@@ -30,8 +31,7 @@ from pcsx.ring.transport.heart_port import (
     WatchdogPetted,
 )
 
-# These three are fractions of the watchdog's timeout. With `LATEST_RESET`, `BRAIN_SILENCE` must
-# leave room for one more `FEED_INTERVAL` or `SLOWEST_FEED` within twice the timeout.
+# These three are fractions of the watchdog's timeout.
 FEED_INTERVAL: Final = 0.1
 SLOWEST_FEED: Final = 0.25
 BRAIN_SILENCE: Final = 0.5
@@ -42,6 +42,10 @@ ARM_RETRY_MS: Final = 2000
 """How often arming is repeated, because a driver may be loaded or a BMC become ready later."""
 SLOWEST_ARMING_MS: Final = 10_000
 """Arming may include loading a driver."""
+LAST_FEED_LEAD_MS: Final = 20
+"""The last feed of a lease is made this early, because a feed after its end is not allowed."""
+WAKING_GRACE_MS: Final = 2500
+"""How long a machine that was paused past its reset has for killing its services."""
 
 
 class WatchdogFeeder:
@@ -64,19 +68,23 @@ class WatchdogFeeder:
         """Whether the feed from which a test counts is still to be made."""
         self._reset_ms: int | None = None
         """When the heart resets the machine, unless feeding resumes."""
+        self._ticked_ms: int | None = None
 
     def on_command(
         self, command: Guard, now_ms: int, brain_heard_ms: int | None
     ) -> list[HeartEffect]:
         """Carry out the brain's *command*."""
-        previous = self._command.watch
+        previous = self._command
         self._command = command
-        self._needs_last_feed = command.watch is Watch.TEST
+        is_renewal = command == replace(previous, feed_until_ms=command.feed_until_ms)
+        if not is_renewal:
+            self._needs_last_feed = command.watch is Watch.TEST
 
         if command.watch is not Watch.DISARM:
-            self._next_call_ms = now_ms
+            if not is_renewal or self._reset_ms is not None:
+                self._next_call_ms = now_ms
             return self.tick(now_ms, brain_heard_ms)
-        if previous is Watch.DISARM:
+        if previous.watch is Watch.DISARM:
             return []
 
         self._device = WatchdogArmed(0)
@@ -132,19 +140,17 @@ class WatchdogFeeder:
             effects += self._fail(WatchdogFault.HANGING, "its driver is not responding")
 
         must_reset = self._must_reset(now_ms, brain_heard_ms)
-        if not must_reset:
-            self._reset_ms = None
-        elif self._reset_ms is None:
-            self._reset_ms = now_ms + self._part_of_timeout(LATEST_RESET)
-        elif now_ms >= self._reset_ms:
+        self._schedule_reset(now_ms, must_reset=must_reset)
+        if self._reset_ms is not None and now_ms >= self._reset_ms:
             self._reset_ms = None
             effects.append(ResetWithoutWatchdog())
 
         if self._next_call_ms is not None and now_ms >= self._next_call_ms:
-            self._next_call_ms = now_ms + self._interval_ms
-            if not must_reset:
+            self._next_call_ms = self._next_call_after(now_ms)
+            if not must_reset and not self._has_lease_ended(now_ms):
                 effects += self._begin_call(now_ms)
 
+        self._ticked_ms = now_ms
         self._update_deadline()
         return effects
 
@@ -154,9 +160,40 @@ class WatchdogFeeder:
             return False
         if self._command.watch is Watch.BITE or brain_heard_ms is None:
             return True
+        if self._has_lease_ended(now_ms):
+            return True
 
         # Without this condition, a node with a hung brain would never reset itself.
         return now_ms - brain_heard_ms > self._part_of_timeout(BRAIN_SILENCE)
+
+    def _has_lease_ended(self, now_ms: int) -> bool:
+        return 0 < self._command.feed_until_ms < now_ms
+
+    def _schedule_reset(self, now_ms: int, *, must_reset: bool) -> None:
+        if not must_reset:
+            self._reset_ms = None
+            return
+
+        if self._reset_ms is None:
+            unfed_since_ms = min(now_ms, self._command.feed_until_ms or now_ms)
+            self._reset_ms = unfed_since_ms + self._part_of_timeout(LATEST_RESET)
+
+        # The watchdog was paused together with this process, or it would have fired. A reset is too
+        # late for any promise now, and the brain kills the services as soon as a reset would.
+        was_paused = (
+            self._ticked_ms is not None and now_ms - self._ticked_ms > self._device.timeout_ms
+        )
+        if was_paused and self._has_lease_ended(now_ms) and self._reset_ms <= now_ms:
+            self._reset_ms = now_ms + WAKING_GRACE_MS
+
+    def _next_call_after(self, now_ms: int) -> int:
+        regular_ms = now_ms + self._interval_ms
+
+        # The services count on the whole timeout after the lease for their stops.
+        last_feed_ms = self._command.feed_until_ms - LAST_FEED_LEAD_MS
+        if self._device.timeout_ms and now_ms < last_feed_ms:
+            return min(regular_ms, last_feed_ms)
+        return regular_ms
 
     def _begin_call(self, now_ms: int) -> list[HeartEffect]:
         # Make one call at a time. Feeds that queued up behind a blocked one would restart the timer

@@ -468,7 +468,7 @@ def _node_lines(value: Status, *, full: bool) -> list[str]:
         if full:
             notes.append(f"id {node['id']}")
         if full and node.get("watchdog_ms"):
-            reset_note = ", resets on loss of quorum" if node["watchdog_bites"] else ""
+            reset_note = ", used for fencing" if node["watchdog_bites"] else ""
             notes.append(f"watchdog {node['watchdog_ms'] / 1000:g} s{reset_note}")
 
         tail = f" ({', '.join(notes)})" if notes else ""

@@ -230,11 +230,12 @@ def _restoring_options(run: Run) -> Iterator[None]:
 
 def _await_reliance(run: Run) -> None:
     devices = devices_of(run.cib())  # a `fence_watchdog` device can exclude nodes
-    _await_nodes(
-        run,
-        lambda node: node["watchdog_bites"] or not devices.watchdog_ms(node["name"]),
-        "cannot be fenced by a watchdog",
-    )
+
+    def is_ready(node: DaemonNode) -> bool:
+        is_relied_on = node["watchdog_bites"] or node.get("watchdog_paused", False)
+        return is_relied_on or not devices.watchdog_ms(node["name"])
+
+    _await_nodes(run, is_ready, "cannot be fenced by a watchdog")
 
 
 def _await_nodes(run: Run, is_done: Callable[[DaemonNode], bool], failure: str) -> None:

@@ -11,7 +11,7 @@ from pcsx.cib.edit.properties import set_properties
 from pcsx.daemon.controller.fencing_cases import FencingCases
 from pcsx.daemon.ports.controller import CommitFact
 from pcsx.daemon.state.ledger import FencedAlone, FenceIntent
-from pcsx.daemon.state.node_states import WATCHDOG
+from pcsx.daemon.state.watchdog_attribute import WATCHDOG, WATCHDOG_SERIAL, WatchdogAnnounced
 from pcsx.ring.quorum import keep_ms
 from tests.bench.takeover import LOST, Dc
 
@@ -52,7 +52,7 @@ def test_node_counts_as_fenced_only_once_its_watchdog_must_have_fired(timeout: s
 class WatchdogCase:
     """A case that waits for a watchdog of 5 s. Times count from the beginning of the wait."""
 
-    def __init__(self, contact_ms: int) -> None:
+    def __init__(self, contact_ms: int, *, has_lease: bool = False) -> None:
         dc = Dc(1)
         self.began = replace(dc.now, ms=1_000_000)
         self.contact_ms = contact_ms
@@ -61,6 +61,8 @@ class WatchdogCase:
         options = {"stonith-enabled": "true", "stonith-watchdog-timeout": "-1"}
         state.ledger.replica = Replica(set_properties(state.ledger.replica.cib, options))
         state.node_table.nodes[LOST].attributes[WATCHDOG] = "5000:quorum"
+        if has_lease:
+            state.node_table.nodes[LOST].attributes[WATCHDOG_SERIAL] = "1"
         state.ledger.apply(10, FenceIntent(LOST, 1, "reboot", 60_000, True, "the cluster", 0))
 
         self.cases = FencingCases(state, lambda *_: [], lambda _: self.began.ms + self.contact_ms)
@@ -74,6 +76,22 @@ class WatchdogCase:
         assert self.verdicts_at(elapsed_ms - 1) == []
         assert self.cases.deadlines_ms == [self.began.ms + elapsed_ms]
         assert self.verdicts_at(elapsed_ms) == ["done"]
+
+
+def test_wait_for_a_lease_counts_from_its_last_possible_renewal():
+    WatchdogCase(contact_ms=-3000, has_lease=True).assert_done_at(9090 - 3000)
+
+
+def test_node_whose_lease_expired_long_ago_gets_the_failure_timeout_to_return():
+    case = WatchdogCase(contact_ms=-60_000, has_lease=True)
+    case.assert_done_at(case.state.config.timers.down_ms)
+
+
+def test_withdrawal_in_the_log_overrides_an_older_promise():
+    case = WatchdogCase(contact_ms=-3000, has_lease=True)
+    boot = case.state.node_table.nodes[LOST].boot.counter
+    case.state.ledger.apply(11, WatchdogAnnounced(LOST, boot, 2, "paused"))
+    assert case.verdicts_at(20_000) == ["failed"]
 
 
 def test_wait_for_a_watchdog_counts_from_the_last_contact():

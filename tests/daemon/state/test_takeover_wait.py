@@ -7,9 +7,10 @@ from dataclasses import replace
 import pytest
 
 from pcsx.cib.resources.stop_time import StopRules
-from pcsx.daemon.state.node_states import WATCHDOG, NodeHistory, NodeStatusTable
+from pcsx.daemon.state.node_states import NodeHistory, NodeStatusTable
 from pcsx.daemon.state.records import OpRecord
-from pcsx.daemon.state.takeover_wait import Takeover, Wait, watchdog_wait_ms
+from pcsx.daemon.state.takeover_wait import Takeover, Wait, is_watchdog_usable
+from pcsx.daemon.state.watchdog_attribute import WatchdogAnnounced
 from pcsx.ring.transport.frames import Boot, ReachReason
 from tests.ring.world import config_of
 
@@ -111,12 +112,7 @@ def test_a_watchdog_that_bites_on_loss_of_quorum_makes_stops_needless():
 def test_only_an_armed_watchdog_that_bites_on_loss_of_quorum_stands_in_for_fencing(
     armed: str, wanted_ms: int, waits: bool
 ):
-    node_state = NodeStatusTable(Boot(1, 1), attributes={WATCHDOG: armed} if armed else {})
-    found = watchdog_wait_ms(node_state, wanted_ms=wanted_ms, keep_ms=3000)
-    assert (found is not None) == waits
-    if found is not None:
-        assert found >= 3000 + max(wanted_ms, 10_000)
-    assert watchdog_wait_ms(None, wanted_ms=wanted_ms, keep_ms=3000) is None
+    assert is_watchdog_usable(WatchdogAnnounced(1, 1, 0, armed), wanted_ms=wanted_ms) == waits
 
 
 def test_stop_duration_of_a_deleted_resource_counts_while_a_node_still_has_it():

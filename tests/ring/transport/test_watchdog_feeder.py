@@ -41,6 +41,10 @@ class Bench:
         command = Guard(watch, search)
         self._record(self.feeder.on_command(command, self.now_ms, self._brain_heard_ms))
 
+    def renew(self, feed_until_ms: int) -> None:
+        command = Guard(Watch.PET, feed_until_ms=feed_until_ms)
+        self._record(self.feeder.on_command(command, self.now_ms, self._brain_heard_ms))
+
     def run(self, duration_ms: int) -> None:
         for _ in range(duration_ms // 10):
             self.now_ms += 10
@@ -184,3 +188,47 @@ def test_arming_is_retried_if_a_watchdog_is_wanted(search, has_failed, attempts)
     bench.command(Watch.PET, WatchdogSearch[search])
     bench.run(5000)
     assert len(bench.times_of(ArmWatchdog)) == attempts
+
+
+def test_last_feed_is_at_the_end_of_the_lease_and_the_reset_counts_from_there():
+    bench = Bench()
+    bench.renew(2800)
+
+    bench.run(9500)
+
+    assert max(bench.times_of(PetWatchdog)) == 2780
+    assert bench.times_of(ResetWithoutWatchdog)[0] == 2800 + 6250
+
+
+def test_late_renewal_resumes_feeding_at_once():
+    bench = Bench()
+    bench.renew(2800)
+    bench.run(6000)
+
+    bench.renew(20_000)
+    assert max(bench.times_of(PetWatchdog)) == 6000
+
+    bench.run(10_000)
+    assert not bench.times_of(ResetWithoutWatchdog)
+
+
+def test_watchdog_is_not_armed_on_an_expired_lease():
+    bench = Bench()
+    bench.run(3000)
+
+    bench.renew(2800)
+    bench.run(10_000)
+
+    assert not bench.log
+
+
+def test_machine_that_was_paused_gets_a_moment_to_kill_its_services():
+    bench = Bench()
+    bench.renew(2800)
+    bench.run(1000)
+
+    bench.now_ms = 60_000
+    bench.run(3000)
+
+    assert max(bench.times_of(PetWatchdog)) <= 1000
+    assert bench.times_of(ResetWithoutWatchdog) == [60_010 + 2500]

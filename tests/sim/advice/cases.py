@@ -97,7 +97,7 @@ def armed_watchdogs(site):
 
 @provokes(kinds.WATCHDOG_CANNOT_FENCE)
 def failed_stop_with_only_watchdogs(site):
-    site.start(resources=SERVICE, watchdog_ms=5000, stonith_watchdog_timeout="-1")
+    site.start(resources=SERVICE, watchdog_ms=5000, stonith_watchdog_timeout="4s")
     site.fail("stop")
     ran = site.run("resource move db")
     assert ran.status == 1

@@ -1,31 +1,91 @@
-"""A watchdog cannot fence a responsive node, so a failed stop blocks only its own resource."""
+"""With only watchdogs, a node whose stop fails is ordered to reset itself."""
 
 from __future__ import annotations
 
-from pcsx.agents import Exit
+import pytest
+
+from tests.sim.cluster import Cluster
 from tests.sim.cluster_faults import set_standby
-from tests.sim.fencing.watchdog_support import place_of, watched
-from tests.sim.machine import Machine
+from tests.sim.fencing.lease_support import (
+    await_takeover,
+    leader_of,
+    place_service,
+    powered_off,
+    start,
+)
 from tests.sim.outages import problems_on
 
 
-def test_other_services_move_and_the_blocked_one_waits_for_its_node(monkeypatch):
-    cluster = watched(stonith_watchdog_timeout="-1")
-    home = cluster.machines[place_of(cluster, "db")]
-    run_agent = Machine.run_agent
+def drain_with_failing_stop(cluster: Cluster, id: int) -> None:
+    cluster.scripted_agents.failing.add((id, "db", "stop"))
+    cluster.commit(leader_of(cluster), lambda tree: set_standby(tree, f"n{id}", "on"))
 
-    def fail_db(machine, invocation):
-        is_broken = machine is home and ("OCF_RESOURCE_INSTANCE", "db") in invocation.env
-        return Exit(code=1) if is_broken else run_agent(machine, invocation)
 
-    monkeypatch.setattr(Machine, "run_agent", fail_db)
-    cluster.commit(home.id, lambda tree: set_standby(tree, home.name, "on"))
-    cluster.run(2000)
-    drained = cluster.machines[place_of(cluster, "web")]
-    cluster.commit(drained.id, lambda tree: set_standby(tree, drained.name, "on"))
-    cluster.until(lambda: cluster.active("web") not in ([], [drained.name]), 20_000)
-    assert cluster.active("db") == [home.name] and not home.member.ledger.fencings
-    texts = " ".join(problem["text"] for problem in problems_on(cluster, home.id))
-    assert "watchdog" in texts and "quorum" not in texts
-    cluster.power_off(home.id)
-    cluster.until(lambda: bool(cluster.active("db")), 60_000)
+def cases(cluster: Cluster) -> list[tuple[bool, str, str]]:
+    fencings = cluster.members()[0].member.ledger.fencings.values()
+    return [(case.lost, case.verdict, case.device) for case in fencings]
+
+
+@pytest.mark.parametrize("on_leader", [False, True])
+def test_node_resets_itself_and_its_service_moves(on_leader):
+    cluster = start()
+    home = place_service(cluster, on_leader=on_leader)
+
+    drain_with_failing_stop(cluster, home)
+
+    assert await_takeover(cluster, home) < 10_000
+    assert powered_off(cluster) == [home]
+    assert cases(cluster) == [(False, "done", "watchdog")]
+
+
+def test_node_that_reboots_before_its_lease_expires_counts_as_fenced():
+    cluster = start()
+    home = place_service(cluster, on_leader=False)
+    drain_with_failing_stop(cluster, home)
+    cluster.until(lambda: bool(powered_off(cluster)), 2000, 10)
+
+    cluster.run(4000)
+    cluster.power_on(home)
+
+    await_takeover(cluster, home)
+    assert cases(cluster) == [(False, "done", "watchdog")]
+
+
+def test_stop_that_fails_everywhere_does_not_reset_node_after_node():
+    cluster = start()
+    cluster.scripted_agents.failing |= {(id, "db", "stop") for id in cluster.machines}
+
+    for _ in range(4):
+        for holder in cluster.active("db"):
+            leader = leader_of(cluster)
+            cluster.commit(leader, lambda tree, name=holder: set_standby(tree, name, "on"))
+        cluster.run(11_000)
+        for id in powered_off(cluster):
+            cluster.power_on(id)
+        cluster.run(2000)
+
+    assert 1 <= len(cases(cluster)) <= 2
+
+
+def test_node_that_quorum_depends_on_is_not_reset():
+    cluster = start()
+    home = place_service(cluster, on_leader=True)
+    absent = max(cluster.machines.keys() - {home})
+    cluster.power_off(absent)
+    cluster.run(11_000)
+
+    drain_with_failing_stop(cluster, home)
+    cluster.run(12_000)
+
+    assert powered_off(cluster) == [absent]
+
+
+def test_service_waits_for_its_node_while_the_previous_release_is_in_the_cluster():
+    cluster = start(previous=(1,))
+    home = place_service(cluster, on_leader=False)
+
+    drain_with_failing_stop(cluster, home)
+    cluster.run(12_000)
+
+    assert cluster.active("db") == [f"n{home}"] and not cases(cluster)
+    assert any("cannot reset itself" in problem["text"] for problem in problems_on(cluster, home))

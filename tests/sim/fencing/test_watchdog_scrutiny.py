@@ -57,7 +57,7 @@ def rating_of_n3(typed, cluster: Cluster, part: str) -> str:
 
 def once(cluster: Cluster, condition, act) -> None:
     """Call *act* as soon as the watchdog policy of n3 meets *condition*."""
-    policy = cluster.machines[3].member.shutdown.watchdog_policy
+    policy = cluster.machines[3].member.watchdog.policy
     pending = [act]
     cluster.observers.append(lambda _: pending and condition(policy) and pending.pop()())
 
@@ -114,6 +114,7 @@ def test_service_of_a_cut_off_node_with_a_dead_watchdog_never_runs_twice(
     cluster = start_cluster(reboots_after_ms=None, is_mixed=is_mixed)
     break_watchdog(cluster, "busy_until_ms", 600_000)
     cluster.run(3000 if is_withdrawal_received else 0)
+    cluster.scripted_agents.failing.add((3, "db", "stop"))
     cut_off(cluster, 3)
     cluster.run(40_000)
 
@@ -123,6 +124,7 @@ def test_service_of_a_cut_off_node_with_a_dead_watchdog_never_runs_twice(
 
 def test_node_that_is_cut_off_while_it_withdraws_its_watchdog_is_still_reset(typed):
     cluster = start_cluster(reboots_after_ms=None)
+    cluster.scripted_agents.failing.add((3, "db", "stop"))
     once(cluster, lambda policy: policy.is_withdrawn, lambda: cut_off(cluster, 3))
     ran = typed(cluster, 1, "quorum update watchdog_timeout=60")
     assert ran.status == 0, ran.err

@@ -5,78 +5,30 @@ from __future__ import annotations
 import pytest
 
 from pcsx.daemon.controller import fencing_cases
+from pcsx.daemon.fencing.watchdog_lease import WatchdogLease
 from pcsx.protocol import GetStatus, QuorumUpdate
 from tests.sim.cluster import Cluster
+from tests.sim.fencing.lease_support import (
+    AUTOMATIC,
+    await_takeover,
+    isolate,
+    leader_of,
+    place_service,
+    powered_off,
+    start,
+)
 from tests.sim.judge import Violation
 
-SERVICE = '<primitive id="db" class="ocf" provider="pcsx" type="dummy"/>'
-FENCED = (("stonith-watchdog-timeout", "-1"),)
 UNFENCED = (("stonith-enabled", "false"),)
-AUTOMATIC = (("watchdog_timeout", "auto"),)
-WAIT_MS = 16_160
-"""From the last contact: 6 s of quorum, twice the timeout of 5 s, and 1 %."""
+WAIT_MS = 9090
+"""From the last contact: 2.5 s of feeding, the timeout of 5 s, 30 % of it, and 1 %."""
 
 
-def start(count: int = 3, *, properties=FENCED, options=AUTOMATIC, seed: int = 1) -> Cluster:
-    """Return an idle cluster that runs `db`. Its nodes' own watchdog timeout is 10 s."""
-    cluster = Cluster(
-        seed, count, resources=SERVICE, properties=properties, options=options, watchdog_ms=10_000
-    )
-    cluster.judge.exclusive = {"db"}
-
-    cluster.boot()
-    cluster.until(cluster.at_rest, 40_000)
-    if count == 2:
-        cluster.add_witness()
-    cluster.run(2000)
-    return cluster
-
-
-def leader_of(cluster: Cluster) -> int:
-    return cluster.members()[0].member.cluster_state.leader
-
-
-def place_service(cluster: Cluster, *, on_leader: bool) -> int:
-    """Move `db` to the leader or to a follower, and return that node."""
-    leader = leader_of(cluster)
-    id = leader if on_leader else max(cluster.machines.keys() - {leader})
-
-    def prefer(tree) -> None:
-        constraints = tree.find("configuration/constraints")
-        attributes = {"id": "home", "rsc": "db", "node": f"n{id}", "score": "1000"}
-        constraints.append(constraints.makeelement("rsc_location", attributes))
-
-    cluster.commit(leader, prefer)
-    cluster.run(2000)
-    assert cluster.active("db") == [f"n{id}"]
-    return id
-
-
-def isolate(cluster: Cluster, id: int) -> None:
-    cluster.partition((id,), tuple(cluster.machines.keys() - {id}))
-    if cluster.witness is not None:
-        cluster.witness.cut_off.add(id)
-
-
-def await_takeover(cluster: Cluster, id: int) -> int:
-    """Return how long it takes until `db` runs on another node than *id*."""
-    return cluster.until(lambda: bool({*cluster.active("db")} - {f"n{id}"}), 120_000, 20)
-
-
-def hang_brain_just_before_quorum_ends(cluster: Cluster, id: int) -> None:
-    """Have *id* feed its watchdog for as long as possible after a partition.
-
-    A heart that does not notice the partition leaves the view intact, so that quorum lasts for all
-    of *keep*. A brain that hangs then is given another half of the timeout.
-    """
-    machine = cluster.machines[id]
-    machine.heart.ring.detector.score = 7
+def cut_off_with_slowest_reset(cluster: Cluster, id: int) -> None:
+    """Cut off *id*, whose service does not stop and whose watchdog fires as late as it may."""
+    cluster.delays_ms[id, "db", "stop"] = 19_000
+    cluster.watchdogs.devices[id].fires_after = 1.25
     isolate(cluster, id)
-
-    quorum_end_ms = machine.member.ring.confirmed_until_ms
-    cluster.run(quorum_end_ms - machine.clock.now(cluster.now_ms).ms - 50)
-    assert machine.member.cluster_state.quorum.quorate
-    machine.hung_ms["node"] = cluster.now_ms + 600_000
 
 
 def update(cluster: Cluster, **options: str):
@@ -89,10 +41,6 @@ def announced_timeouts(cluster: Cluster) -> set[tuple[int, bool]]:
     call = cluster.ask(leader_of(cluster), GetStatus())
     cluster.until(lambda: call.ok is not None, 5000)
     return {(node["watchdog_ms"], node["watchdog_bites"]) for node in call.ok["nodes"]}
-
-
-def powered_off(cluster: Cluster) -> list[int]:
-    return [id for id, machine in cluster.machines.items() if not machine.powered]
 
 
 # --- the wait -------------------------------------------------------------------------------------
@@ -113,26 +61,54 @@ def test_takeover_counts_from_the_power_cut_and_not_from_its_detection(count, on
     assert WAIT_MS - 450 <= await_takeover(cluster, lost) <= WAIT_MS + 300
 
 
-def test_node_that_feeds_for_as_long_as_possible_is_reset_before_the_takeover():
-    cluster = start()
-    lost = place_service(cluster, on_leader=False)
-    hang_brain_just_before_quorum_ends(cluster, lost)
+@LOSSES
+def test_loss_of_one_node_does_not_cost_the_others_their_leases(count, on_leader):
+    cluster = start(count)
+    holder = place_service(cluster, on_leader=not on_leader)
+    cluster.power_off(leader_of(cluster) if on_leader else min(cluster.machines.keys() - {holder}))
+
+    cluster.run(12_000)
+
+    assert not [line for line in cluster.trace if "lease has ended" in line]
+
+
+@LOSSES
+def test_node_with_the_slowest_reset_is_reset_before_the_takeover(count, on_leader):
+    cluster = start(count)
+    lost = place_service(cluster, on_leader=on_leader)
+    cut_off_with_slowest_reset(cluster, lost)
     await_takeover(cluster, lost)
     assert powered_off(cluster) == [lost]
 
 
-@pytest.mark.parametrize("mistake", ["no-quorum-time", "no-factor-of-two"])
-def test_judge_notices_a_wait_that_is_too_short(monkeypatch, mistake: str):
-    wait_ms = {"no-quorum-time": 10_100, "no-factor-of-two": 11_110}[mistake]
+def test_judge_notices_a_wait_without_the_margin_for_a_late_watchdog(monkeypatch):
     monkeypatch.setattr(
-        fencing_cases, "watchdog_deadline_ms", lambda _, contact_ms, **__: contact_ms + wait_ms
+        fencing_cases, "watchdog_deadline_ms", lambda _, contact_ms, **__: contact_ms + 7575
     )
     cluster = start()
-    lost = place_service(cluster, on_leader=False)
-    hang_brain_just_before_quorum_ends(cluster, lost)
+    lost = place_service(cluster, on_leader=True)
+    cut_off_with_slowest_reset(cluster, lost)
 
     with pytest.raises(Violation, match=r"^S1 "):
         await_takeover(cluster, lost)
+
+
+def test_judge_notices_a_node_that_feeds_while_its_service_runs(monkeypatch):
+    monkeypatch.setattr(WatchdogLease, "give_up", WatchdogLease.release)
+    monkeypatch.setattr(WatchdogLease, "is_lost", False)
+    cluster = start()
+    lost = place_service(cluster, on_leader=False)
+    cut_off_with_slowest_reset(cluster, lost)
+
+    with pytest.raises(Violation, match=r"^S1 "):
+        await_takeover(cluster, lost)
+
+
+def test_mixed_cluster_waits_as_long_as_the_previous_release_needs():
+    cluster = start(previous=(1,))
+    lost = place_service(cluster, on_leader=False)
+    cluster.power_off(lost)
+    assert await_takeover(cluster, lost) >= 16_160 - 450
 
 
 def test_new_leader_counts_from_the_last_contact_with_its_predecessor():
@@ -142,6 +118,7 @@ def test_new_leader_counts_from_the_last_contact_with_its_predecessor():
     lost = place_service(cluster, on_leader=False)
     others = tuple(cluster.machines.keys() - {former, lost})
 
+    cluster.delays_ms[lost, "db", "stop"] = 19_000
     cluster.partition((lost,), others)
     cluster.run(2500)
     cluster.partition((former, lost), others)
@@ -152,7 +129,7 @@ def test_new_leader_counts_from_the_last_contact_with_its_predecessor():
 
 @pytest.mark.parametrize("on_leader", [False, True])
 @pytest.mark.parametrize("is_deaf", [False, True], ids=["mute", "deaf"])
-def test_node_behind_a_one_way_link_is_reset_before_the_takeover(on_leader, is_deaf):
+def test_node_behind_a_one_way_link_stops_before_the_takeover(on_leader, is_deaf):
     cluster = start()
     lost = place_service(cluster, on_leader=on_leader)
     for other in cluster.machines.keys() - {lost}:
@@ -160,7 +137,7 @@ def test_node_behind_a_one_way_link_is_reset_before_the_takeover(on_leader, is_d
 
     await_takeover(cluster, lost)
 
-    assert powered_off(cluster) == [lost]
+    assert powered_off(cluster) == []
 
 
 # --- the timeout ----------------------------------------------------------------------------------
@@ -193,27 +170,22 @@ def test_timeout_and_wait_follow_a_longer_failure_timeout():
     update(cluster, failure_timeout="20s")
     assert announced_timeouts(cluster) == {(22_000, True)}
 
-    isolate(cluster, lost)
-    assert await_takeover(cluster, lost) >= 40_000 + 2 * 22_000
-    assert powered_off(cluster) == [lost]
+    cluster.power_off(lost)
+    assert await_takeover(cluster, lost) >= 40_000 + 0.25 * 22_000
 
 
 @pytest.mark.parametrize(
-    ("options", "limit_ms"),
-    [
-        (AUTOMATIC, 6000),
-        ((("watchdog_timeout", "15s"),), 16_000),
-        ((*AUTOMATIC, ("failure_timeout", "8s")), 16_000),
-    ],
+    ("options", "limit_ms"), [(AUTOMATIC, 2500), ((*AUTOMATIC, ("failure_timeout", "8s")), 7000)]
 )
-def test_network_outage_resets_nodes_only_beyond_the_documented_limit(options, limit_ms: int):
+def test_network_outage_stops_nothing_up_to_the_documented_limit(options, limit_ms: int):
     cluster = start(options=options)
-    for outage_ms, reset_nodes in ((limit_ms, []), (limit_ms + 2500, [1, 2, 3])):
-        cluster.partition((1,), (2,), (3,))
-        cluster.run(outage_ms)
-        cluster.partition()
-        cluster.run(10_000)
-        assert powered_off(cluster) == reset_nodes
+
+    cluster.partition((1,), (2,), (3,))
+    cluster.run(limit_ms)
+    cluster.partition()
+    cluster.run(10_000)
+
+    assert not [line for line in cluster.trace if "db stop" in line]
 
 
 # --- without fencing ------------------------------------------------------------------------------

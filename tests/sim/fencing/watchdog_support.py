@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from pcsx.daemon.state.node_states import WATCHDOG
+from pcsx.daemon.state.watchdog_attribute import WATCHDOG
 from tests.sim.chaos import EXCLUSIVE, RESOURCES
 from tests.sim.cluster import Cluster
 

@@ -166,6 +166,8 @@ def _describe_node(
 
     if finding := next(check_watchdog(name, hardware, search), None):
         return finding.text, finding.hint
+    if node.get("watchdog_paused"):
+        return f"{name} has disarmed {device} until maintenance mode ends", ""
 
     why = ", because it is waiting for quorum" if is_waiting else ""
     hint = advise_on_fault(name, fault) if fault else ""
