@@ -27,9 +27,9 @@ _VALUES: Final = f"""ip: the virtual IP
     {ADDRESS_VALUES}
     device: the block device
     directory: the mount point
+    clients: the network or host that may mount the export and write to it, or * for any host
     export=: the subdirectory to export; defaults to the whole file system, including .nfsinfo
     fstype=xfs: the file system type
-    clients=*: the clients that are allowed to mount the export
     fsid=1: the id of the export, which must be unique"""
 
 _TEXT: Final = """

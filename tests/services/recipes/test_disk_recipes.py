@@ -17,17 +17,23 @@ from tests.services.recipes.disk_recipes_support import (
 )
 from tests.services.recipes.recipes_support import surveyed
 
-NFS = "nfs ip=192.0.2.82 device=/dev/sdb directory=/srv/files"
+NFS = "nfs ip=192.0.2.82 device=/dev/sdb directory=/srv/files clients=192.0.2.0/24"
 DRBD = "drbd-db resource=r0 device=/dev/drbd0 directory=/srv/crm ip=192.0.2.83 unit="
 POSTGRESQL = f"{DRBD}postgresql@17-main"
 
 
+@pytest.mark.parametrize("clients", ["", "clients=", "clients=,"])
+def test_nfs_without_clients_is_refused(clients: str):
+    with pytest.raises(Refused, match="the recipe nfs needs clients"):
+        surveyed(f"nfs ip=192.0.2.82 device=/dev/sdb directory=/srv/files {clients}")
+
+
 def test_nfs_exports_the_whole_disk_unless_a_directory_is_named():
     whole, findings = surveyed(NFS, machine("n1"))
-    assert 'clientspec="*" directory=/srv/files ' in whole and not findings
+    assert 'clientspec="192.0.2.0/24" directory=/srv/files ' in whole and not findings
     for export in ("share", "/srv/files/share/"):
         text, _ = surveyed(f"{NFS} export={export}", machine("n1"))
-        assert 'clientspec="*" directory=/srv/files/share ' in text
+        assert 'clientspec="192.0.2.0/24" directory=/srv/files/share ' in text
         assert "nfs_shared_infodir=/srv/files/.nfsinfo/nfs " in text
 
 
@@ -38,7 +44,7 @@ def test_nfs_exports_nothing_outside_of_its_disk_nor_its_state(export: str):
 
 
 def test_the_server_scope_is_a_host_name_and_the_notice_follows_the_address():
-    text, _ = surveyed("nfs ip=2001:db8::82 device=/dev/sdb directory=/srv/files")
+    text, _ = surveyed("nfs ip=2001:db8::82 device=/dev/sdb directory=/srv/files clients=*")
     assert "nfs_server_scope=2001xdb8xx82 " in text and "x-export x-ip x-notify\n" in text
 
 

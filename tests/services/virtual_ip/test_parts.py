@@ -19,7 +19,7 @@ REQUIRED = {
     "web": "port=80",
     "haproxy": "port=80",
     "drbd-db": "resource=r0 device=/dev/drbd0 directory=/srv unit=mariadb nodes=a,b",
-    "nfs": "device=/dev/a directory=/srv",
+    "nfs": "device=/dev/a directory=/srv clients=*",
     "galera": "nodes=a,b",
     "pgsql": "nodes=a,b",
     "postgresql": "",
