@@ -17,6 +17,7 @@ from pcsx.common.history_model import EventJson, EventKind, EventTask
 from pcsx.replies import TransitionSummary
 from pcsx.status.model import FencingCase
 from pcsx.text.redact import redacted_command
+from pcsx.web.user_actions import TRIAL_LIFETIME
 
 ITEMS_MAX: Final = 300
 ACTIONS_MAX: Final = 3
@@ -36,7 +37,7 @@ class TimelineItem(TypedDict):
     trial_until: int
     can_undo: bool
     moved: NotRequired[str]
-    """The resource whose move constraint is cleared when this change is kept."""
+    """The resource whose move constraint is deleted when this change is kept."""
 
 
 def timeline_of(
@@ -74,8 +75,16 @@ def _command_item(records: Sequence[Record], trials: Mapping[str, int]) -> Timel
         "text": redacted_command(change.command),
         "trial_until": trials.get(record.name, 0) * 1000,
         "can_undo": record.is_by_person and len(records) == 1,
-        "moved": record.constrained_resource,
+        "moved": _find_resource_on_trial(record),
     }
+
+
+def _find_resource_on_trial(record: Record) -> str:
+    """Return the resource that *record* moved as the web UI does for a trial, or ""."""
+    # With any other lifetime, the constraint itself is what the user wants to keep.
+    if TRIAL_LIFETIME not in record.command_line.split():
+        return ""
+    return record.constrained_resource
 
 
 def _fencing_item(record: FencingCase) -> TimelineItem:

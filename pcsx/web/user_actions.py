@@ -10,13 +10,14 @@ import re
 from collections.abc import Mapping
 from typing import Final
 
+from pcsx.cib.edit.moves import preference_id
 from pcsx.errors import Failed, unknown
 from pcsx.shell.output.dangers import OFF_WARNING
 from pcsx.web.overview_model import Overview, ResourceRow
 
 TRIAL: Final = "5m"
 """Time after which an unconfirmed change is undone."""
-_LIFETIME: Final = "PT10M"
+TRIAL_LIFETIME: Final = "lifetime=PT10M"
 """Lifetime of the constraints of a move. It must be longer than the trial."""
 _CHANGE: Final = re.compile(r"\d+\.\d+")
 _RESOURCE_COMMANDS: Final = {
@@ -65,11 +66,12 @@ def commands_of(action: Mapping[str, object], overview: Overview) -> list[list[s
     elif name == "undo":
         words = ["undo", _require_change(action)]
     elif name == "confirm":
-        # A move on trial leaves a constraint behind, which is no longer needed.
-        cleanup = []
+        commands = [["confirm", _require_change(action)]]
         if action.get("resource"):
-            cleanup.append(["resource", "clear", _require_resource(action, overview)["id"]])
-        return [["confirm", _require_change(action)], *cleanup]
+            # Only the trial's own constraint goes. `resource clear` would also lift every ban.
+            constraint = preference_id(_require_resource(action, overview)["id"])
+            commands.append(["constraint", "delete", constraint, "--idempotent"])
+        return commands
     else:
         raise Failed(f"unknown web UI action {name!r:.40}")
 
@@ -103,8 +105,10 @@ def _move_commands(row: ResourceRow, node: str, *, on_trial: bool) -> list[list[
             "automatically"
         )
     move = ["resource", "move-with-constraint", id]
-    lifetime = f"lifetime={_LIFETIME}"
-    return [[*move, current_nodes[0], lifetime], _with_confirmation([*move, node, lifetime])]
+    return [
+        [*move, current_nodes[0], TRIAL_LIFETIME],
+        _with_confirmation([*move, node, TRIAL_LIFETIME]),
+    ]
 
 
 def _require_resource(action: Mapping[str, object], overview: Overview) -> ResourceRow:

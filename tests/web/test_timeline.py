@@ -226,7 +226,10 @@ def test_two_changes_of_one_command_are_one_item_that_cannot_be_undone():
     ("words", "moved"),
     [
         ("move-with-constraint web n2 lifetime=PT10M", "web"),
-        ("move-with-constraint --promoted db n2", "db"),
+        ("move-with-constraint --promoted db n2 lifetime=PT10M", "db"),
+        ("move-with-constraint web n2", ""),
+        ("move-with-constraint web lifetime=PT10M", ""),
+        ("move-with-constraint web n2 lifetime=PT8H", ""),
         ("move web n2  # from n1", ""),
     ],
 )

@@ -3,7 +3,10 @@ import pytest
 from pcsx.errors import Failed
 from pcsx.web.overview import overview_of
 from pcsx.web.user_actions import commands_of
+from tests.shell.support import Shell, shell
 from tests.web.states import node, service, state
+
+__all__ = ["shell"]
 
 OVERVIEW = overview_of(
     state(
@@ -46,7 +49,7 @@ OVERVIEW = overview_of(
         ({"do": "confirm", "change": "0.12"}, ["confirm 0.12"]),
         (
             {"do": "confirm", "change": "0.12", "resource": "web"},
-            ["confirm 0.12", "resource clear web"],
+            ["confirm 0.12", "constraint delete cli-prefer-web --idempotent"],
         ),
     ],
 )
@@ -74,3 +77,16 @@ def test_action_maps_to_the_command_that_one_would_type(action, commands):
 def test_action_with_anything_but_known_names_is_refused(action):
     with pytest.raises(Failed):
         commands_of(action, OVERVIEW)
+
+
+def test_keeping_a_trial_move_leaves_the_bans(shell: Shell):
+    shell.must(
+        "resource create web ocf:test:Newer",
+        "resource ban web n1",
+        "resource move-with-constraint web n2 lifetime=PT10M",
+    )
+    _, cleanup = commands_of({"do": "confirm", "change": "0.12", "resource": "web"}, OVERVIEW)
+
+    # The second time, the constraint is gone already.
+    shell.must(" ".join(cleanup), " ".join(cleanup))
+    assert shell.ids("rsc_location") == ["cli-ban-web-on-n1"]

@@ -102,9 +102,11 @@ class Record:
 
     @property
     def constrained_resource(self) -> str:
-        """Return the resource that this change moved by a lasting constraint, or ""."""
+        """Return the resource that this change moved to a node by a lasting constraint, or ""."""
         command = released_texts.CONSTRAINED_MOVE_COMMAND
-        return released_texts.move_arguments(command, self.command_line)[0]
+        resource, target = released_texts.move_arguments(command, self.command_line)
+        # Without a node, the word after the resource is the name of an option.
+        return resource if target in self.command_line.split() else ""
 
     def to_json(self) -> dict[str, object]:
         """Return the record for `--json`: its name, author, command, time and changed places."""

@@ -39,6 +39,11 @@ def end_of_lifetime(lifetime: str, now: datetime) -> str | None:
     return (now + timedelta(milliseconds=milliseconds)).strftime("%Y-%m-%d %H:%M:%SZ")
 
 
+def preference_id(id: str) -> str:
+    """Return the id of the constraint with which a move places the resource *id* on a node."""
+    return f"cli-prefer-{id}"
+
+
 def ban(
     cib: Cib, id: str, node: str, *, role: str = "Started", until: str = "", temporary: bool = False
 ) -> Cib:
@@ -61,7 +66,7 @@ def prefer(
         _drop_constraints(conf, id, node="", kind="prefer")
         _drop_constraints(conf, id, node=node, kind="ban")
         _put_constraint(
-            conf, name=f"cli-prefer-{id}", id=id, node=node, role=role, score=score, until=until
+            conf, name=preference_id(id), id=id, node=node, role=role, score=score, until=until
         )
 
     return edited(cib, change)
@@ -82,7 +87,7 @@ def _put_constraint(
         return
 
     # crm_resource names them cli-ban-r-on-n-rule and so on, but cli-prefer-rule-r.
-    if name == f"cli-prefer-{id}":
+    if name == preference_id(id):
         rule_id, expr_id, end_id = (
             f"cli-prefer-{w}-{id}" for w in ("rule", "expr", "lifetime-end")
         )
@@ -181,7 +186,7 @@ def _drop_constraints(
     removed = []
     for constraint in list(conf.iterfind("constraints/rsc_location")):
         name = constraint.get("id", "")
-        is_cli_constraint = name == f"cli-prefer-{id}" or (
+        is_cli_constraint = name == preference_id(id) or (
             constraint.get("rsc") == id and name.startswith(f"cli-ban-{id}-on-")
         )
         of_kind = not kind or name.startswith(f"cli-{kind}-")
