@@ -21,7 +21,9 @@ class Intent(Flag):
     MOVES = auto()
     """It decides where services run, so a move needs no warning."""
     STOPS = auto()
-    """It asks for a stop, so an outage is only a warning. Released scripts rely on that."""
+    """It asks for a stop, so an outage is only a warning."""
+    EVACUATES = auto()
+    """It takes services off a node, so one that has nowhere else to go is an error."""
     ANNOTATES = auto()
     """Its arguments may name resources, but `--wait` does not require them to run."""
     LOCAL = auto()

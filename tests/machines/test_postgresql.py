@@ -233,7 +233,7 @@ def test_strict_writes_wait_for_a_replica_and_force_promotes_one_that_is_behind(
     alone = database.wait_until_whole()
     replicas = others(database, alone)
     cluster.run("pcsx resource update db-server mode=strict --wait")
-    cluster.run(f"pcsx node standby {' '.join(replicas)} --wait")
+    cluster.run(f"pcsx node standby {' '.join(replicas)} --wait --force")
     until(
         lambda: "writes are blocked" in database.health()[alone], PATIENCE_S, "status is critical"
     )

@@ -31,7 +31,9 @@ class GuardResult(NamedTuple):
 def check_edit(change: PendingChange) -> GuardResult:
     """Return what a plain edit of the configuration would do to the running services."""
     operation = PlannedOperation(change.new, renamed=likely_renames(change.base, change.new))
-    findings, unchecked = check_operation(change, operation, FindingRules())
+    rules = FindingRules(evacuates=Intent.EVACUATES in change.intent)
+    findings, unchecked = check_operation(change, operation, rules)
+
     # A timer may end the maintenance, and then no guard runs and nobody is watching.
     if ended := pending_after_maintenance(change.base, change.new):
         for later in check_operation(change, PlannedOperation(ended), FindingRules()).findings:

@@ -177,7 +177,10 @@ def _selected_nodes(run: Run, words: list[str]) -> list[str]:
 
 
 _TEXTS = {
-    "standby": "Put nodes in standby, which moves all resources off them.",
+    "standby": (
+        "Put nodes in standby, which moves all resources off them.\n\nWithout --force, the command "
+        "changes nothing if a service could not run on another node."
+    ),
     "unstandby": "Take nodes out of standby, so that they can run resources again.",
     "maintenance": "Put nodes in maintenance. Their resources keep running, but are not monitored.",
     "unmaintenance": "Take nodes out of maintenance, so that their resources are managed again.",
@@ -195,7 +198,7 @@ for _verb, _text in _TEXTS.items():
         _verb,
         *_ALIASES.get(_verb, ()),
         usage="[NODE]...",
-        intent=Intent.STOPS if _verb == "standby" else Intent.NONE,
+        intent=Intent.EVACUATES if _verb == "standby" else Intent.NONE,
         options={"all": "Apply to all nodes."},
     )(_body)
 

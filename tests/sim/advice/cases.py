@@ -390,7 +390,7 @@ def last_primary_in_standby(site):
     site.must(
         "node attribute n3 master-cache=10",
         "property set cache_REPL_INFO=n3 --force",
-        "node standby n3",
+        "node standby n3 --force",
     )
 
 
@@ -435,7 +435,7 @@ def failed_probe_after_a_migration(site):
 def guest_too_large_for_other_hosts(site):
     cluster = site.start(resources=guest("db", mib=4096).replace('"1h"', '"5s"') + POWER)
     cluster.edit(lambda tree: set_memory(tree, {"n1": 1024, "n2": 1024, "n3": 8192}))
-    site.must("node standby n3")
+    site.must("node standby n3 --force")
 
 
 @provokes(kinds.NEVER_REACHED)

@@ -87,7 +87,7 @@ def test_service_stays_while_its_address_cannot_move(typed, monkeypatch, is_move
         return
 
     monkeypatch.setattr("pcsx.change.impact.planner.ADDRESS_MOVERS", {("ocf", "pcsx", "dummy")})
-    for line in ("resource move website n1", "node drain n2"):
+    for line in ("resource move website n1", "node drain n2", "node standby n2"):
         assert "would stop, because the API that moves vip does not answer" in site.refuses(line)
     site.must("resource update web state=/other")
 
@@ -116,9 +116,10 @@ def test_leaving_the_last_good_node_is_refused_with_service_and_cause(site):
 
 
 @pytest.mark.parametrize("line", ["node standby n2", "resource ban website n2"])
-def test_command_that_asks_for_a_stop_only_warns_of_a_known_fault(site, line):
+def test_standby_and_ban_refuse_an_outage_from_a_known_fault(site, line):
     site.broken = "n1 n3"
-    assert "Warning: web in website would stop, because web cannot start" in site.must(line)
+    assert "web in website would stop, because web cannot start" in site.refuses(line)
+    assert "Warning: web in website would stop" in site.must(f"{line} --force")
 
 
 def test_fault_that_has_been_fixed_since_the_last_check_refuses_nothing(site):
@@ -129,14 +130,23 @@ def test_fault_that_has_been_fixed_since_the_last_check_refuses_nothing(site):
     assert site.must("node drain n2") == ""
 
 
-def test_service_with_nowhere_to_go_refuses_a_drain_and_warns_otherwise(site):
+def test_service_with_nowhere_to_go_refuses_to_leave_its_node(site):
     site.must("constraint location website avoids n1 n3")
     assert "website would stop, because location constraint" in site.refuses("node drain n2")
     assert "website would stop" in site.refuses("resource move-with-constraint website")
-    for line in ("node standby n2", "cluster stop n2", "resource ban website n2"):
-        assert "Warning: website will stop, because" in site.must(f"{line} --dry-run")
+    for line in (
+        "node standby n2",
+        "node standby --all",
+        "node standby n2 --confirmed=5m",
+        "resource ban website",
+        "resource ban web n2 lifetime=PT1H",
+    ):
+        assert "website would stop" in site.refuses(line)
+    assert "Warning: website will stop, because" in site.must("cluster stop n2 --dry-run")
+
     site.must("resource meta website pcsx-reserve=false")
-    assert "website will stop" in site.must("node drain n2")
+    for line in ("node standby n2 --dry-run", "resource ban website --dry-run", "node drain n2"):
+        assert "website will stop" in site.must(line)
 
 
 @pytest.mark.slow
@@ -155,7 +165,7 @@ def test_change_that_makes_room_on_a_standby_rated_will_fail_is_accepted(site, t
 
 @pytest.mark.slow
 def test_requested_stop_is_announced(site):
-    assert "no node would be left" in site.must("node standby --all --dry-run")
+    assert "no node would be left" in site.must("node standby --all --dry-run --force")
     assert site.must("resource disable web") == "Warning: web in website will stop\n"
 
 

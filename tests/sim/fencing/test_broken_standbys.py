@@ -169,7 +169,7 @@ def test_failed_probe_alone_costs_a_stop_on_the_standby(typed, monkeypatch, layo
     site.cluster.machines[3].services["db"] = "started"
     site.boot_broken(monitor=code, start=code)
     assert (site.fencings, site.changes) == ([], []) and site.cluster.active("db") == site.home
-    site.must("node standby n1")
+    site.must("node standby n1 --force")
     site.cluster.run(3000)
     assert site.cluster.active("db") == ["n2"]
 
@@ -202,7 +202,7 @@ def test_service_stays_in_place_without_fencing(typed, monkeypatch, layout):
     assert "cannot be probed or stopped on n3" in site.run("status").out
     assert "is-managed" not in site.run("why db").out
     assert "pcsx resource cleanup db" in site.run("status").out
-    site.must("node standby n1 n2")
+    site.must("node standby n1 n2 --force")
     site.cluster.run(3000)
     assert not any(id == "db" and action != "stop" for _, id, action in site.changes)
     site.must("node unstandby n1 n2")

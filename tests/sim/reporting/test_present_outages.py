@@ -17,7 +17,7 @@ def test_service_that_no_node_can_run_loses_readiness_everywhere(typed):
     cluster = started()
     cluster.reserve()
     cluster.run(15_000)
-    typed(cluster, 1, "node standby --all")
+    typed(cluster, 1, "node standby --all --force")
     reserve = cluster.reserve()
     assert (reserve["state"], reserve["text"]) == ("lost", "not ready for failover")
     assert {(node["survives"], node["why"]) for node in reserve["nodes"]} == {

@@ -52,7 +52,7 @@ def register(level: CommandGroup) -> None:
     level.verb(
         "ban",
         usage="ID [NODE] [lifetime=DURATION]",
-        intent=Intent.MOVES | Intent.STOPS,
+        intent=Intent.MOVES | Intent.EVACUATES,
         options=options,
     )(ban)
     level.verb(
@@ -268,6 +268,8 @@ def _commit_lasting_move(run: Run, id: str, node: str, edit: Callable[[Cib], Cib
 
 def ban(run: Run, words: list[str]) -> None:
     """Ban a resource from the specified node, or from the node where it is running.
+
+    Without --force, the command changes nothing if the service could not run on another node.
 
     \b
     Example:
