@@ -77,7 +77,7 @@ class ServiceWatch:
         """Wait for the actions of the services, and raise `Failed` if a member is down then."""
         self.session.settle(limit_s)
         if not self._is_strict:
-            self._accepted_failures = self.new_failures()
+            self.accept_failures()
         # The cluster can be idle while a promotion is still waiting for its agent.
         awaits_promotion = all(part.is_promoted for part in self._missing_parts())
         patience_s = RETRY_TIMEOUT_S if awaits_promotion else 1
@@ -130,6 +130,10 @@ class ServiceWatch:
             if failure not in self._status_before["failures"]
             if failure["resource"].partition(":")[0] in self.scope.resources
         ]
+
+    def accept_failures(self) -> None:
+        """Judge the services only by the failures that happen from now on."""
+        self._accepted_failures = self.new_failures()
 
     def _find_new_failure(self) -> Blocker | None:
         unhealthy_before = {entry.resource for entry in self._excused}

@@ -28,7 +28,7 @@ from pcsx.shell.core.run import Run
 from pcsx.shell.procedures.blockers import describe_failure
 from pcsx.shell.procedures.health import ServiceWatch
 from pcsx.shell.procedures.leaving import reporting_fencings
-from pcsx.shell.procedures.relocation import Relocator
+from pcsx.shell.procedures.relocation import MOVE_TIMEOUT_S, Relocator
 from pcsx.shell.procedures.session import SHORT_WAIT_S, ProcedureSession, require
 from pcsx.shell.sources.live import LiveSource
 
@@ -175,20 +175,30 @@ class Verification:
                 lines.append(f"Once the cause is fixed, run: pcsx resource cleanup {id}")
         except PcsxError as error:
             lines.append(f"The rollback is incomplete: {error}.")
+            if not self._only_moves:
+                lines.append("Data that a service has changed meanwhile is not rolled back.")
+            for id in sorted({failure["resource"] for failure in self.watch.new_failures()}):
+                lines.append(f"To read the output of {id}, run: pcsx logs {id}")
             return Finding.warning("rollback-incomplete", "", "\n".join(lines))
         return Finding.warning("rolled-back", "", "\n".join(lines))
 
     def _restore_services(self, *, is_interrupted: bool) -> dict[str, str]:
-        """Bring the services back up, and return their former nodes. A signal ends the wait."""
+        """Bring the services back, and return their former nodes. A signal ends the wait.
+
+        Raise an error unless they pass the same test as the change had to.
+        """
         catch_up_s = CATCH_UP_S if is_interrupted else None
         try:
             with abortable() if is_interrupted else nullcontext():
                 homes = Relocator(self._session).restore(self.watch, catch_up_s)
-                # The cluster is idle while it waits out a lost node. The recovery that follows may
-                # restart a service that already seems to be up, so wait a second time.
-                for _ in range(2):
-                    self._session.settle(RETRY_TIMEOUT_S)
-                    require(self.watch.find_missing, RETRY_TIMEOUT_S)
+
+                # The cluster is idle while it waits out a lost node.
+                self._session.settle(RETRY_TIMEOUT_S)
+                require(self.watch.find_missing, RETRY_TIMEOUT_S)
+
+                # The former version may start and then exit, as on data that has been migrated.
+                self.watch.accept_failures()
+                self.watch.require_working(MOVE_TIMEOUT_S)
         except KeyboardInterrupt:
             if not is_interrupted:
                 raise  # the exit status must show the signal

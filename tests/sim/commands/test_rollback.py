@@ -281,6 +281,26 @@ def test_drain_requires_the_health_checks_that_passed_before(site, monkeypatch, 
     assert (site.cluster.active("web") == [site.home]) == has_passed
 
 
+def test_rollback_is_incomplete_if_the_former_version_exits_after_its_start(site):
+    site.must("resource update web op monitor interval=1h")
+    site.cluster.run(2000)
+    restore = relocation.Relocator.restore
+
+    def restore_and_crash(*arguments):
+        homes = restore(*arguments)
+        site.fail("monitor", ERROR, site.home, *site.others)
+        return homes
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(relocation.Relocator, "restore", restore_and_crash)
+        ran = site.run("resource update web fake=typo --force --rollback=60 --json")
+
+    outcome = ran.json["findings"][-1]
+    assert ran.status == 1 and outcome["code"] == "rollback-incomplete"
+    assert "the monitor of web failed" in ran.json["error"]["hint"]
+    assert "typo" not in site.configuration
+
+
 @slow
 def test_interrupted_drain_is_rolled_back(site):
     site.fail("start", NOT_CONFIGURED, *site.others)
@@ -307,6 +327,7 @@ def test_interrupted_switchover_soon_gives_up_on_the_former_primary(typed, monke
         site.set_attribute(node, "master-sql", "100")
 
     def terminate(*_):
+        monkeypatch.setattr(health.ServiceWatch, "require_working", lambda *_: None)
         site.set_attribute(site.home, "master-sql", "-INFINITY")
         signal.raise_signal(signal.SIGTERM)
 
@@ -334,7 +355,7 @@ def test_cluster_undoes_the_drain_of_a_killed_command(site):
     [
         "resource update web fake=typo --force",
         pytest.param("resource create new ocf:pcsx:dummy fake=typo --force", marks=slow),
-        pytest.param("node standby --all", marks=slow),
+        pytest.param("node standby --all --force", marks=slow),
         pytest.param("constraint location web avoids n1 n2 n3", marks=slow),
     ],
 )
