@@ -417,7 +417,7 @@ function __pcsx_options
         case 'alert config'
             printf '%s\n' '--output-format=	The output format: text, cmd or json.' '--show-secrets	Show passwords in clear text.'
         case 'apply'
-            printf '%s\n' '--plan	Show what would be done, without changing anything.' '--prune	Delete objects that an earlier apply created and that are no longer in the file.' '--owner=	Tag the objects with this owner. --prune deletes only that owner\'s objects.' '--yes	Do not ask for confirmation.' '--format=	The file format: crm, xml, cmd or json.'
+            printf '%s\n' '--plan	Show what would be done, without changing anything.' '--prune	Delete the objects that this file has created and no longer defines.' '--owner=	Identify the file by this name instead of its path.' '--yes	Do not ask for confirmation.' '--format=	The file format: crm, xml, cmd or json.'
         case 'booth'
             printf '%s\n' '--booth-conf=	The path to the booth configuration file.' '--booth-key=	The path to the booth key file.' '--name=	Name of the booth configuration.'
         case 'booth config'

@@ -39,6 +39,7 @@ SITE = """\
           property stonith-enabled=false unfenced-takeover=never
           primitive hello ocf:pcsx:dummy op monitor interval=10s
           location home hello 50: n1
+        owner: hello
         prune: true
         wait: 60
       run_once: true

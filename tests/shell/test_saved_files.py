@@ -161,10 +161,9 @@ def test_a_text_without_definitions_deletes_nothing(
     shell: Shell, tmp_path: Path, text: str, way: str
 ):
     """A failed export or template leaves such a file."""
-    full = tmp_path / "full.crm"
-    file = tmp_path / "empty.crm"
-    full.write_text("primitive a ocf:test:Newer\n")
-    shell.must(f"apply --yes {full}")
+    file = tmp_path / "web.crm"
+    file.write_text("primitive a ocf:test:Newer\n")
+    shell.must(f"apply --yes {file}")
     file.write_text(text)
     ran = shell(f"{way} {file} --yes" if "apply" in way else f"{way} {file}")
     assert ran.status == 1 and "everything would be deleted" in ran.err

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 from pcsx.change.intent import Intent
 from pcsx.change.preserve import with_meta_kept
 from pcsx.cib.editable import unseal
-from pcsx.errors import Failed
+from pcsx.errors import Failed, Finding
 from pcsx.shell.base.asking import yes
 from pcsx.shell.core import args
 from pcsx.shell.core.words import top_level_command
@@ -16,12 +16,14 @@ from pcsx.shell.crm import owners
 from pcsx.shell.crm.workspace import Workspace
 from pcsx.shell.editing import formats
 from pcsx.shell.editing.session import Session, read_file, refuse_to_empty
+from pcsx.text.listing import listed
 
 if TYPE_CHECKING:
     from pcsx.shell.core.run import Run
 
 OPERATOR_META: Final = ("target-role", "is-managed", "maintenance")
 """Meta attributes that operators set manually. They are kept unless the file sets them."""
+_MOVE_PREFIXES: Final = ("cli-ban-", "cli-prefer-")
 
 
 def apply(run: Run, words: list[str]) -> None:
@@ -30,12 +32,19 @@ def apply(run: Run, words: list[str]) -> None:
         raise args.misused(run.usage)
     if run.flag("plan"):
         run.take({"dry-run": True, "exit-code": True})
-    owner = run.option("owner")
-    if "owner" in run.given and not owners.OWNER.fullmatch(owner):
+    file_owner = owners.owner_of_file(words[0])
+    owner = run.option("owner") or file_owner
+    if "owner" in run.given and not owners.OWNER.fullmatch(run.option("owner")):
         hint = "Use letters, digits and . : / @ + - _"
-        raise args.wrong_words(f"--owner='{owner}' is not a valid name", hint=hint)
+        raise args.wrong_words(f"--owner='{run.option('owner')}' is not a valid name", hint=hint)
 
     text = read_file(words[0])
+    if run.flag("prune") and owner == owners.UNKNOWN:
+        raise args.wrong_words(
+            "--prune needs --owner if the configuration does not come from a regular file",
+            hint="Give each configuration a name of its own, such as --owner website.",
+        )
+
     session = Session(run)
     before = owners.owners_in(session.workspace)
     defined = _defined_names(run, text)
@@ -50,13 +59,20 @@ def apply(run: Run, words: list[str]) -> None:
         session.workspace = Workspace(unseal(new))
 
     # An element is obsolete once its last owner no longer defines it.
-    after = owners.after_apply(before, owner, defined, prunes=run.flag("prune"))
+    after = owners.after_apply(
+        before, owner, defined, file_owner=file_owner, prunes=run.flag("prune")
+    )
     obsolete = [name for name in before if name not in defined and after.get(name) == set()]
     if obsolete := [name for name in obsolete if session.workspace.find(name)]:
         if not defined:
             refuse_to_empty(run)
         _prune(run, session.workspace, obsolete)
-    owners.mark(session.workspace, after)
+    _report_shared(run, after, defined)
+
+    # Merely comparing the cluster with a copy of a file, or with a saved one, is not a change.
+    owners.mark(session.workspace, owners.without_sharing(before, after))
+    if session.changed or run.flag("prune") or run.option("owner"):
+        owners.mark(session.workspace, after)
 
     if not run.flag("dry-run") and session.changed and not _confirm(run, session):
         raise Failed("nothing was changed", "Use --yes to apply the changes without confirmation.")
@@ -65,16 +81,30 @@ def apply(run: Run, words: list[str]) -> None:
 
 
 def _prune(run: Run, workspace: Workspace, names: list[str]) -> None:
-    """Delete *names*. Without --owner they might belong to another file, so warn."""
-    text = f"Deleting objects that are no longer in the file: {', '.join(names)}"
-    if run.option("owner"):
-        run.note(text, code="removed")
-    else:
-        run.warn(
-            f"{text}. If you apply several files, use a different --owner for each", code="removed"
+    """Delete *names*. Refuse if other objects depend on them, and would be deleted too."""
+    existing = owners.owners_in(workspace).keys()
+    notes = workspace.delete(names)
+    deleted = existing - owners.owners_in(workspace).keys()
+
+    # A move or a ban is an operator's state of the resource, and ends with it.
+    others = sorted(name for name in deleted - {*names} if not name.startswith(_MOVE_PREFIXES))
+    if others:
+        text = f"--prune would also delete {listed(others)}, which this file did not create"
+        hint = "Nothing was changed. Remove the references to the pruned objects first."
+        run.judge(
+            [Finding.error("prunes-others", others[0], text, hint=hint, force="prunes-others")]
         )
-    for note in workspace.delete(names):
+
+    run.note(f"Deleting objects that are no longer in the file: {', '.join(names)}", code="removed")
+    for note in notes:
         run.note(note, code="also-changed")
+
+
+def _report_shared(run: Run, after: owners.Owners, defined: set[str]) -> None:
+    """Say which objects the file has dropped, but that stay because they have other owners."""
+    for name, remaining in sorted(after.items()):
+        if remaining and name not in defined:
+            run.note(f"{name} is kept, because it also belongs to {listed(sorted(remaining))}.")
 
 
 def _defined_names(run: Run, text: str) -> set[str]:
@@ -112,24 +142,24 @@ command = top_level_command(
 
     Objects defined in the file are created or updated, and all other objects are left unchanged.
     Resources that an operator has disabled, set to unmanaged or put into maintenance keep that
-    state, unless the file sets target-role, is-managed or maintenance. --prune deletes objects that
-    an earlier apply created (and marked with a comment) and that are no longer in the file. If you
-    apply several files, use a different --owner for each, so that --prune deletes only that owner's
-    objects. --plan shows the diff and the resulting actions without changing anything, and exits
-    with status 2 if there are changes to apply.
+    state, unless the file sets target-role, is-managed or maintenance. --prune deletes the objects
+    that the same file has created (and marked with a comment) and no longer defines. A file is
+    identified by its full path, or by --owner if you specify that. --plan shows the diff and the
+    resulting actions without changing anything, and exits with status 2 if there are changes to
+    apply.
 
     \b
     Example:
         pcsx apply web.crm --plan
-        pcsx apply web.crm --prune --owner web --yes
+        pcsx apply web.crm --prune --yes
     """,
     usage="FILE",
     intent=Intent.CONFIG | Intent.REPLACES,
     body=apply,
     options={
         "plan": "Show what would be done, without changing anything.",
-        "prune": "Delete objects that an earlier apply created and that are no longer in the file.",
-        "owner": "Tag the objects with this owner. --prune deletes only that owner's objects.",
+        "prune": "Delete the objects that this file has created and no longer defines.",
+        "owner": "Identify the file by this name instead of its path.",
         "yes": "Do not ask for confirmation.",
         "format": "The file format: crm, xml, cmd or json.",
     },

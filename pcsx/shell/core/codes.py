@@ -124,6 +124,8 @@ no-such-section: The configuration does not have a section with this name.
 also-changed: Another element was changed too, so that the configuration stays consistent.
 added: The element was added to the configuration.
 removed: The element was removed from the configuration.
+prunes-others: pcsx apply --prune would also delete an object that the file did not create, such \
+as a constraint on a pruned resource. Delete that object first, or use --force.
 valid: The configuration has no errors.
 
 # The configuration as XML

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from pcsx.shell.commands import apply
 from tests.shell.support import Shell, shell
 
 __all__ = ["shell"]
@@ -56,20 +57,91 @@ def test_plan_without_changes_says_so(shell: Shell, web: str, command: str):
     assert shell(command.format(web.removeprefix("apply "))).out == "Nothing would change.\n"
 
 
-def applied(shell: Shell, ids: str, options: str):
-    path = shell.path.with_name("some.crm")
-    path.write_text("".join(f"primitive {id} ocf:test:Newer\n" for id in ids.split()))
-    ran = shell(f"apply {path} --prune --json {options}")
+def write(shell: Shell, name: str, ids: str, more: str = "") -> Path:
+    path = shell.path.parent / name
+    path.parent.mkdir(exist_ok=True)
+    path.write_text("".join(f"primitive {id} ocf:test:Newer\n" for id in ids.split()) + more)
+    return path
+
+
+def applied(shell: Shell, ids: str, options: str = "", name: str = "some.crm"):
+    ran = shell(f"apply {write(shell, name, ids)} --prune --json {options}")
     assert ran.status == 0, ran.out
     return ran.json
+
+
+@pytest.mark.parametrize(
+    ("first", "second"),
+    [
+        ("mail.crm", "shop.crm"),
+        ("mail/main.crm", "shop/main.crm"),
+        ("a,b.crm", "a_b.crm"),
+        (f"{'x' * 200}/a.crm", f"{'x' * 200}/b.crm"),
+    ],
+    ids=["names", "directories", "commas", "long"],
+)
+def test_prune_deletes_only_what_the_same_file_created(shell: Shell, first: str, second: str):
+    applied(shell, "a a2 both", name=first)
+    applied(shell, "b both", name=second)
+    assert sorted(shell.ids("primitive")) == ["a", "a2", "b", "both"]
+    assert applied(shell, "a a2 both", name=first)["changed"] is False
+
+    applied(shell, "a", name=first)
+    assert sorted(shell.ids("primitive")) == ["a", "b", "both"]
+    applied(shell, "b", name=second)
+    assert sorted(shell.ids("primitive")) == ["a", "b"]
+
+
+def test_file_is_the_same_owner_from_any_directory(shell: Shell, monkeypatch):
+    applied(shell, "a b")
+    monkeypatch.chdir(write(shell, "some.crm", "a").parent)
+    shell.must("apply some.crm --prune")
+    assert shell.ids("primitive") == ["a"]
+
+
+def test_copy_of_an_applied_file_changes_nothing(shell: Shell):
+    applied(shell, "a b")
+    assert shell(f"apply {write(shell, 'copy.crm', 'a b')} --plan").status == 0
+
+
+def test_standard_input_is_pruned_only_with_an_owner(shell: Shell, monkeypatch):
+    monkeypatch.setattr(apply, "read_file", lambda _: "primitive a ocf:test:Newer")
+    for path in ("-", "/dev/null"):
+        ran = shell(f"apply {path} --prune")
+        assert ran.status == 1 and "--owner" in ran.err
+    shell.must("apply - --prune --owner web")
+
+
+def test_objects_of_an_unknown_file_are_pruned_only_after_a_file_has_defined_them(
+    shell: Shell, monkeypatch
+):
+    """Release 0.7 marks them as an apply of standard input does."""
+    with monkeypatch.context() as patch:
+        patch.setattr(apply, "read_file", lambda _: write(shell, "old.crm", "a b mail").read_text())
+        shell.must("apply -")
+    applied(shell, "a b")
+    applied(shell, "a")
+    assert sorted(shell.ids("primitive")) == ["a", "mail"]
+
+
+def test_prune_that_would_delete_a_constraint_of_another_file_is_refused(shell: Shell):
+    applied(shell, "a a2", name="shop.crm")
+    mail = write(shell, "mail.crm", "b", "order a-then-b Mandatory: a b\n")
+    shell.must(f"apply {mail}", "resource ban a n1")
+
+    shop = write(shell, "shop.crm", "a2")
+    ran = shell(f"apply {shop} --prune")
+    assert ran.status == 1 and "a-then-b" in ran.err and "cli-ban" not in ran.err
+    shell.must(f"apply {shop} --prune --force")
+    assert sorted(shell.ids("primitive")) == ["a2", "b"]
 
 
 def test_prune_deletes_only_what_its_owner_alone_has(shell: Shell):
     applied(shell, "a both", "--owner web")
     applied(shell, "b both", "--owner=db")
-    applied(shell, "c both", "")
+    applied(shell, "c", name="other.crm")
     assert sorted(shell.ids("primitive")) == ["a", "b", "both", "c"]
-    for ids, options in (("a both", "--owner web"), ("b both", "--owner db"), ("c both", "")):
+    for ids, options in (("a both", "--owner web"), ("b both", "--owner db")):
         assert applied(shell, ids, options)["changed"] is False
     applied(shell, "a2", "--owner web")
     assert sorted(shell.ids("primitive")) == ["a2", "b", "both", "c"]
@@ -79,10 +151,10 @@ def test_prune_deletes_only_what_its_owner_alone_has(shell: Shell):
 
 def test_an_owner_takes_over_from_an_apply_without_one(shell: Shell):
     shell.must("resource create hand ocf:test:Newer")
-    applied(shell, "a b", "")
+    applied(shell, "a b")
     applied(shell, "a hand", "--owner web")
-    (warning,) = applied(shell, "c", "")["warnings"]
-    assert "no longer in the file: b." in warning and "--owner" in warning
+    applied(shell, "c")
+    assert sorted(shell.ids("primitive")) == ["a", "c", "hand"]
     applied(shell, "d", "--owner web")
     assert sorted(shell.ids("primitive")) == ["c", "d", "hand"]
 

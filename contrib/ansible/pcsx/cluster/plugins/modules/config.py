@@ -43,7 +43,7 @@ options:
     description:
       - A label for this configuration, such as the name of its role. O(prune) then deletes only
         definitions that have the same owner.
-      - Configurations without an owner prune each other's definitions.
+      - O(prune) requires it with O(content). With O(src), the default is the path of the file.
       - Requires pcsx 0.3 or later on the managed host.
     type: str
     version_added: 0.3.0
