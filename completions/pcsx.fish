@@ -196,7 +196,7 @@ function __pcsx_words
         case 'host auth'
             printf '%s\n' 'addr='
         case 'job'
-            printf '%s\n' 'clear	Stop reporting a job\'s failed, interrupted and missed runs, without repeating them.' 'history	List a job\'s last 10 runs, and up to 30 earlier ones that went wrong.' 'run	Run a job now, for example to repeat a missed run.'
+            printf '%s\n' 'clear	Stop reporting a job\'s runs that went wrong, without repeating them.' 'history	List a job\'s last 10 runs, and up to 30 earlier ones that went wrong.' 'run	Run a job now, for example to repeat a failed run.'
         case 'lock'
             printf '%s\n' 'acquire	Acquire a lock and print its token.' 'list	List the locks with their holders, their tokens and the number of waiting processes.' 'release	Release a lock that `pcsx lock acquire` holds on this node, by terminating that process.' 'run	Run a command while holding a lock.'
         case 'maintenance'

@@ -6,7 +6,7 @@ with an administrator's edit. Times are in seconds since the epoch.
 """
 
 # Annotations are not postponed here, because `TypedDict` would compile each of them at import.
-from typing import Final, Literal, TypedDict
+from typing import Final, Literal, NotRequired, TypedDict
 
 RunResult = Literal["running", "succeeded", "skipped", "failed", "interrupted", "missed"]
 MISSED_MAX: Final = 500
@@ -32,6 +32,8 @@ class JobRun(TypedDict):
     is_requested: bool
     needs_attention: bool
     """Whether the status reports it as a problem."""
+    has_overrun: NotRequired[bool]
+    """Whether it has taken longer than the time between two runs."""
 
 
 class JobRecord(TypedDict):

@@ -289,6 +289,9 @@ JOB_CUT_SHORT = _kind("job-cut-short", "job-run", "warning", JOB_ADVICE,
     "A job's node failed or was drained during a run, which may not have finished.", alerts=True)
 JOB_MISSED = _kind("job-missed", "job-run", "warning", JOB_ADVICE,
     "A job did not run when it was due.", alerts=True)
+JOB_OVERRUN = _kind("job-overrun", "job-run", "warning", "pcsx logs {resource}",
+    "A run of a job takes longer than the time between two runs, and holds up the next one. To "
+    "end a run that hangs, use pcsx resource restart.", alerts=True)
 JOB_CLOCK = _kind("job-clock", "job-run", "warning", "pcsx job clear {resource}",
     "A job's node had a clock that was far ahead, so no run is due until then.", alerts=True)
 SERVICE_CUT_OFF = _kind("service-cut-off", "check-failing", "critical",

@@ -1,4 +1,4 @@
-"""Report the runs of scheduled jobs that have failed, were cut short or were missed."""
+"""Report the runs of scheduled jobs that have failed, were cut short, were missed or overran."""
 
 from __future__ import annotations
 
@@ -24,6 +24,7 @@ def job_problems(status: Status) -> Iterator[Problem]:
         for job in service["jobs"]:
             name = service["id"] if len(service["jobs"]) == 1 else job["resource"]
             yield from _run_problems(name, job)
+            yield from _overrun_problems(name, job)
 
             now_s = datetime.fromisoformat(status["at"]).timestamp()
             if job["settled_s"] > now_s + CLOCK_TOLERANCE_S:
@@ -44,3 +45,14 @@ def _run_problems(name: str, job: JobStatus) -> Iterator[Problem]:
         if earlier := sum(run["count"] for run in runs[:-1]):
             text += f" The same happened to {earlier} earlier run{'s' if earlier > 1 else ''}."
         yield new_problem(kind, text, resources=[name])
+
+
+def _overrun_problems(name: str, job: JobStatus) -> Iterator[Problem]:
+    runs = [*job["troubled_runs"]]
+    # A run that still blocks the job is reported even after `pcsx job clear`.
+    if (last_run := job["last_run"]) and last_run["result"] == "running":
+        runs.append(last_run)
+
+    if overruns := [run for run in runs if run.get("has_overrun")]:
+        text = f"{name}: the {describe_run(overruns[-1])}. It has overrun its schedule."
+        yield new_problem(kinds.JOB_OVERRUN, text, resources=[name])

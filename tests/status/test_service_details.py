@@ -58,8 +58,27 @@ def test_missed_runs_and_a_wrong_clock_are_problems_that_alert(shell: Shell):
         return JobRules("n1", now_s, JobSchedule(["x"]), lambda _, after, n: [10, 20, 99][:n])
 
     (job,) = status["services"][0]["jobs"]
-    job["troubled_runs"] = rules(25).take_over(rules(1).take_over(None))["runs"]
+    record = rules(100).claim(rules(1).take_over(None), "a", is_requested=False)
+    job["troubled_runs"] = record["runs"][:1]
     job["settled_s"] = 1 << 33
     status["problems"] = missed, clock = [*job_problems(status)]
     assert "the 2 runs from" in missed["text"] and "pcsx job run backup" in missed["next"]
     assert clock["kind"] == "job-clock" and len([*alarms_of(status)]) == 2
+
+
+def test_run_that_overruns_its_schedule_raises_an_alarm(shell: Shell):
+    shell.must(JOB)
+    status = status_of(shell)
+    (job,) = status["services"][0]["jobs"]
+
+    def rules(now_s: int) -> JobRules:
+        return JobRules("n1", now_s, JobSchedule([], interval_s=10), lambda *_: [])
+
+    record = rules(1).claim(rules(1).take_over(None), "a", is_requested=False)
+    job["last_run"] = record["runs"][0]
+    assert not [*job_problems(status)]
+
+    job["last_run"] = rules(11).note_overrun(record)["runs"][0]
+    status["problems"] = (overrun,) = [*job_problems(status)]
+    assert overrun["kind"] == "job-overrun" and "in progress on n1" in overrun["text"]
+    assert len([*alarms_of(status)]) == 1

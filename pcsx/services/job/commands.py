@@ -77,7 +77,7 @@ def history(run: Run, words: list[str]) -> None:
 
 @command.verb("run", usage="ID", intent=Intent.WAITS_ITSELF)
 def run_now(run: Run, words: list[str]) -> None:
-    """Run a job now, for example to repeat a missed run. With --wait, fail if the run fails.
+    """Run a job now, for example to repeat a failed run. With --wait, fail if the run fails.
 
     \b
     Example:
@@ -119,7 +119,7 @@ def _await_run(run: Run, job: str, earlier: set[str], *, until_end: bool) -> Job
 
 @command.verb("clear", usage="ID")
 def clear(run: Run, words: list[str]) -> None:
-    """Stop reporting a job's failed, interrupted and missed runs, without repeating them.
+    """Stop reporting a job's runs that went wrong, without repeating them.
 
     \b
     Example:

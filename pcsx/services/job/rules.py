@@ -2,7 +2,8 @@
 
 A run begins only after its claim is committed, and `settled_s` never goes back. So no run is
 repeated, however the nodes' clocks differ. Every due time that `settled_s` passes without a claim
-is recorded as missed.
+is recorded as missed. Unless the job is disabled, only a claim passes due times, and it runs the
+latest of them, however late that is.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ TROUBLED_RUNS: Final = 30
 ATTENTION_S: Final = 600
 """How long a run that went wrong is reported at least, so that a frequent job still alerts."""
 LATE_S: Final = 60
-"""How long a node may take to claim a run, for example while its daemon restarts."""
+"""How long the timer may take to begin a run, before the monitor does it."""
 _TROUBLES: Final[tuple[RunResult, ...]] = ("failed", "interrupted", "missed")
 
 DueTimes = Callable[[Sequence[str], int, int], list[int]]
@@ -62,10 +63,10 @@ class JobRules(NamedTuple):
             )
 
         record = self.interrupt(record, "its node failed, or could not record the result")
-        if not record["is_disabled"]:
-            record = self._miss_until(record, self.now_s, "the job was not active on any node")
 
-        record = self._settle(self._with_schedule(record), self.now_s)
+        # Settling would drop a run that was due during the failover.
+        if record["is_disabled"] or not self.is_due(record):
+            record = self._settle(self._with_schedule(record), self.now_s)
         return {**record, "node": self.node, "is_disabled": False}
 
     def claim(self, record: JobRecord, id: str, *, is_requested: bool) -> JobRecord:
@@ -82,11 +83,11 @@ class JobRules(NamedTuple):
         if not (due or is_requested or self._has_interval_passed(record)):
             return record
 
-        record = self._with_missed(record, due[:-1], "it could not be started in time")
+        record = self._with_missed(record, due[:-1], "a later run was due before it could begin")
         run = self._new_run(id, "running", due[-1:])
         run["started_s"] = self.now_s
         run["is_requested"] = is_requested
-        return self._settle(_with_run(record, run), self.now_s)
+        return self._settle(self._with_schedule(_with_run(record, run)), self.now_s)
 
     def finish(self, record: JobRecord, id: str, result: RunResult, reason: str) -> JobRecord:
         """Return *record* with the *result* of the run *id*, which ended at `now_s`."""
@@ -98,8 +99,10 @@ class JobRules(NamedTuple):
             # Whoever has requested a run needs no more alerts about the earlier ones.
             until_s = math.inf if run["is_requested"] else self.now_s - ATTENTION_S
             record = clear_troubles(record, until_s)
-        record = self._end_run(record, run, result, reason)
-        return self._miss_until(record, self.now_s, "the previous run was still in progress")
+
+        if self._has_overrun(record, run):
+            run = {**run, "has_overrun": True}
+        return self._end_run(record, run, result, reason)
 
     def interrupt(self, record: JobRecord, reason: str) -> JobRecord:
         """Return *record* without a run in progress. The caller knows that none is."""
@@ -110,14 +113,39 @@ class JobRules(NamedTuple):
 
     def review(self, record: JobRecord) -> JobRecord:
         """Return *record* with what a monitor finds, while the job is not running on its node."""
-        record = self.interrupt(self._follow_schedule(record), "its result was lost")
-        overdue_s = self.now_s - LATE_S - self.schedule.delay_s
-        return self._miss_until(record, overdue_s, "it could not be started in time")
+        return self.interrupt(self._follow_schedule(record), "its result was lost")
+
+    def note_overrun(self, record: JobRecord) -> JobRecord:
+        """Return *record* with what a monitor finds, while the job is running on its node."""
+        run = last_started_run(record)
+        if run is None or run["result"] != "running" or not self._has_overrun(record, run):
+            return record
+        return _replace_run(record, {**run, "has_overrun": True})
+
+    def is_due(self, record: JobRecord) -> bool:
+        """Return whether a run was due by the calendar, and has not begun."""
+        return bool(self._due_until(record, self.now_s))
+
+    def is_overdue(self, record: JobRecord) -> bool:
+        """Return whether a run has been due for so long that the timer will not begin it."""
+        return bool(self._due_until(record, self.now_s - LATE_S - self.schedule.delay_s))
+
+    def _has_overrun(self, record: JobRecord, run: JobRun) -> bool:
+        """Return whether *run*, which is in progress, is taking longer than its schedule allows."""
+        duration_s = self.now_s - run["started_s"]
+        if run.get("has_overrun") or 0 < record["interval_s"] <= duration_s:
+            return True
+
+        # A late or requested run may begin just before the next one is due, which is no fault.
+        if run["due_s"] and 0 < record["next_s"] - run["due_s"] <= duration_s:
+            return True
+        return len(self._due_until(record, self.now_s)) > 1
 
     def _follow_schedule(self, record: JobRecord) -> JobRecord:
         """Adopt a schedule that has changed without a restart. It does not apply to the past."""
         changed = self._with_schedule(record)
-        if changed == record:
+        # A run that was due by the former schedule begins first, and its claim adopts the new one.
+        if changed == record or self.is_due(record):
             return record
         return self._settle(changed, self.now_s - 1)
 
@@ -143,12 +171,6 @@ class JobRules(NamedTuple):
         if len(times) == 2 and times[1] <= until_s:
             times = self.due_times(record["calendars"], record["settled_s"], MISSED_MAX + 1)
         return [time_s for time_s in times if time_s <= until_s]
-
-    def _miss_until(self, record: JobRecord, until_s: int, reason: str) -> JobRecord:
-        due = self._due_until(record, until_s)
-        if not due:
-            return record
-        return self._settle(self._with_missed(record, due, reason), until_s)
 
     def _with_missed(self, record: JobRecord, due: list[int], reason: str) -> JobRecord:
         if not due:
@@ -184,9 +206,8 @@ class JobRules(NamedTuple):
         ended["result"] = result
         ended["reason"] = reason
         ended["ended_s"] = self.now_s
-        ended["needs_attention"] = result in _TROUBLES
-        runs = [ended if other["id"] == run["id"] else other for other in record["runs"]]
-        return {**record, "runs": runs}
+        ended["needs_attention"] = _has_gone_wrong(ended)
+        return _replace_run(record, ended)
 
 
 def find_run(record: JobRecord, id: str) -> JobRun | None:
@@ -211,9 +232,18 @@ def rewind_to(record: JobRecord, now_s: int) -> JobRecord:
     return {**record, "settled_s": now_s, "next_s": 0, "calendars": []}
 
 
+def _has_gone_wrong(run: JobRun) -> bool:
+    return run["result"] in _TROUBLES or run.get("has_overrun", False)
+
+
+def _replace_run(record: JobRecord, run: JobRun) -> JobRecord:
+    runs = [run if other["id"] == run["id"] else other for other in record["runs"]]
+    return {**record, "runs": runs}
+
+
 def _with_run(record: JobRecord, run: JobRun) -> JobRecord:
     """Return *record* with *run* added, and without the oldest runs."""
     runs = [*record["runs"], run]
     older = runs[:-RECENT_RUNS]
-    troubled = [old for old in older if old["result"] in _TROUBLES]
+    troubled = [old for old in older if _has_gone_wrong(old)]
     return {**record, "runs": [*troubled[-TROUBLED_RUNS:], *runs[-RECENT_RUNS:]]}

@@ -1,10 +1,12 @@
-"""No due time is run twice, and each that is not run is recorded."""
+"""No due time is run twice, the latest is run even if late, and all others are recorded."""
 
 from __future__ import annotations
 
 import json
 import math
 import random
+
+import pytest
 
 from pcsx.common.job_runs import MISSED_MAX, next_run_s
 from pcsx.daemon.requests.job_records import RECORD_MAX
@@ -58,34 +60,75 @@ def test_claim_that_is_sent_again_changes_nothing():
     assert at(1031).claim(record, "b", is_requested=False) == record
 
 
-def test_takeover_reports_the_lost_run_and_the_missed_ones_without_repeating_them():
+def test_run_that_was_due_in_a_failover_begins_once_on_the_next_node():
+    record = at(1025, "n2").take_over(after_run())
+    assert at(1025, "n2").is_due(record)
+
+    record = at(1026, "n2").claim(record, "b", is_requested=False)
+    assert summary(record) == [("succeeded", 1010, 1), ("running", 1020, 1)]
+    assert not at(1027, "n3").is_due(at(1027, "n3").take_over(record))
+
+
+def test_takeover_repeats_neither_the_lost_run_nor_more_than_the_latest_due_one():
     record = at(1010).claim(at(1001).take_over(None), "a", is_requested=False)
     record = at(1045, "n2").take_over(record)
-    assert summary(record) == [("interrupted", 1010, 1), ("missed", 1020, 3)]
-    assert all(run["needs_attention"] for run in record["runs"])
-    assert at(1046, "n2").claim(record, "b", is_requested=False) == record
     assert at(1046).finish(record, "a", "succeeded", "") == record
 
-    requested = at(1046, "n2").claim(record, "b", is_requested=True)
-    assert summary(requested)[-1] == ("running", 0, 1) and requested["next_s"] == 1050
+    record = at(1046, "n2").claim(record, "b", is_requested=False)
+    assert summary(record) == [("interrupted", 1010, 1), ("missed", 1020, 2), ("running", 1040, 1)]
+    assert [run["needs_attention"] for run in record["runs"]] == [True, True, False]
+    assert record["next_s"] == 1050
 
 
-def test_times_during_a_long_run_are_missed_and_not_made_up():
-    record = after_run(ended_s=1034)
-    assert summary(record) == [("succeeded", 1010, 1), ("missed", 1020, 2)]
-    assert at(1034).claim(record, "b", is_requested=False) == record
+def test_due_run_survives_several_takeovers_and_a_changed_schedule():
+    changed = JobSchedule(["100"])
+    record = at(1021, "n2").take_over(after_run())
+    record = at(1022, "n3", changed).review(at(1022, "n3", changed).take_over(record))
+    record = at(1023, "n3", changed).claim(record, "b", is_requested=False)
+    assert summary(record)[1:] == [("running", 1020, 1)] and record["next_s"] == 1100
 
 
-def test_monitor_reports_a_run_only_once_it_is_too_late():
+def test_latest_time_during_a_long_run_is_made_up():
+    record = at(1034).claim(after_run(ended_s=1034), "b", is_requested=False)
+    assert summary(record) == [("succeeded", 1010, 1), ("missed", 1020, 1), ("running", 1030, 1)]
+
+
+def test_monitor_leaves_a_due_run_to_the_timer_until_it_is_overdue():
     record = after_run()
-    assert at(1019 + LATE_S).review(record) == record
-    assert at(1020 + LATE_S, schedule=JobSchedule(["10"], delay_s=5)).review(record) == record
-    assert summary(at(1020 + LATE_S).review(record))[-1] == ("missed", 1020, 1)
+    assert not at(1019 + LATE_S).is_overdue(record)
+    assert not at(1020 + LATE_S, schedule=JobSchedule(["10"], delay_s=5)).is_overdue(record)
+    assert at(1020 + LATE_S).is_overdue(at(1020 + LATE_S).review(record))
+
+
+@pytest.mark.parametrize(
+    ("schedule", "started_s", "is_requested", "overrun_s"),
+    [
+        (EVERY_TEN, 1010, False, 1020),
+        (EVERY_TEN, 1018, False, 1028),
+        (EVERY_TEN, 1008, True, 1020),
+        (JobSchedule([], interval_s=60), 1002, False, 1062),
+    ],
+    ids=["punctual", "late", "requested", "interval"],
+)
+def test_run_overruns_once_it_takes_longer_than_its_schedule_allows(
+    schedule, started_s, is_requested, overrun_s
+):
+    record = at(1001, schedule=schedule).take_over(None)
+    record = at(started_s, schedule=schedule).claim(record, "a", is_requested=is_requested)
+    assert at(overrun_s - 1, schedule=schedule).note_overrun(record) == record
+    assert at(overrun_s, schedule=schedule).note_overrun(record)["runs"][0]["has_overrun"]
+
+
+def test_overrun_is_reported_after_the_run_has_succeeded():
+    assert after_run(ended_s=1021)["runs"][0]["needs_attention"]
+    assert not after_run(ended_s=1019)["runs"][0]["needs_attention"]
+    assert at(9000).note_overrun(after_run()) == after_run()
 
 
 def test_disabled_job_and_changed_schedule_miss_nothing():
     disabled = {**after_run(), "is_disabled": True}
-    assert summary(at(9000).take_over(disabled)) == [("succeeded", 1010, 1)]
+    enabled = at(9000).take_over(disabled)
+    assert summary(enabled) == [("succeeded", 1010, 1)] and not at(9000).is_due(enabled)
 
     record = at(1019, schedule=JobSchedule(["2"])).review(after_run())
     assert len(record["runs"]) == 1 and record["next_s"] == 1020
@@ -120,8 +163,9 @@ def test_only_a_record_far_in_the_future_is_rewound():
 def test_record_stays_small_after_long_outages():
     record = after_run()
     for day in range(1, 60):
-        record = at(1_800_000_000 + day * 86_400, "n" * 250).take_over(record)
-    assert record["runs"][-1]["count"] == MISSED_MAX and len(json.dumps(record)) < RECORD_MAX
+        rules = at(1_800_000_000 + day * 86_400, "n" * 250)
+        record = rules.claim(rules.take_over(record), f"{day:016}", is_requested=False)
+    assert record["runs"][-2]["count"] == MISSED_MAX and len(json.dumps(record)) < RECORD_MAX
 
 
 def test_each_due_time_is_run_or_missed_exactly_once_whatever_the_clocks():

@@ -469,10 +469,10 @@ def job_after_a_failover(site):
     cluster = site.start(resources=SERVICE + POWER + job)
 
     def rules_at(now_s: int) -> JobRules:
-        return JobRules("n1", now_s, JobSchedule(["x"]), lambda _, after_s, _count: [after_s + 5])
+        return JobRules("n1", now_s, JobSchedule(["x"]), lambda _, at_s, _n: [at_s + 5, at_s + 50])
 
     record = rules_at(10).claim(rules_at(1).take_over(None), "a", is_requested=False)
-    record = rules_at(1 << 33).take_over(record)
+    record = rules_at(1 << 33).claim(record, "b", is_requested=False)
     cluster.ask(1, SwapJobRecord("backup", 0, json.dumps(record)))
     site.read_status()
     site.choose("job clear")

@@ -25,7 +25,13 @@ from pcsx.services.job.config import (
 )
 from pcsx.services.job.runner.plan import JobPlan, add_request, read_plan
 from pcsx.services.job.runner.record import update_record
-from pcsx.services.job.runner.systemd import UNIT_DIRECTORY, find_active, has_processes, systemctl
+from pcsx.services.job.runner.systemd import (
+    UNIT_DIRECTORY,
+    find_active,
+    has_processes,
+    read_properties,
+    systemctl,
+)
 from pcsx.services.job.runner.units import derive_plan, install_units, read_timer, remove_units
 from pcsx.services.ocf.call import (
     FAILED,
@@ -84,7 +90,7 @@ def validate(_resource: str) -> int:
 
 
 def start(resource: str) -> int:
-    """Become the job's node in its record, and start the timer."""
+    """Become the job's node in its record, start the timer, and begin a run that is due."""
     if ":" in resource or get_parameter("CRM_meta_clone_max"):
         raise ActionFailed("a job runs on one node, and cannot be cloned", NOT_CONFIGURED)
 
@@ -102,11 +108,15 @@ def start(resource: str) -> int:
 
     install_units(plan, job, record)
     systemctl("start", "--", timer_unit(resource))
+
+    # The timer knows only the due times from now on.
+    if plan.rules().is_due(record):
+        systemctl("start", "--", runner_unit(resource))
     return OK
 
 
 def monitor(resource: str) -> int:
-    """Check the timer, follow changes to an existing timer, and record what has been missed."""
+    """Check the timer, follow changes to an existing timer, and report or begin late runs."""
     own_timer = timer_unit(resource)
     work_units = (runner_unit(resource), _find_service(resource))
     active = find_active(own_timer, *work_units, *_existing_timers())
@@ -132,14 +142,32 @@ def monitor(resource: str) -> int:
         if record is None or record["node"] != wanted.node:
             raise ActionFailed("the job's record does not name this node")
         # This must follow the reading of the record, or a run that has just begun would look lost.
-        return record if find_active(*work_units) else wanted.rules().review(record)
+        if find_active(*work_units):
+            return wanted.rules().note_overrun(record)
+        return wanted.rules().review(record)
 
-    with suppress(PcsxError):  # without quorum, the next monitor tries again
+    try:
         record = update_record(plan.socket, resource, review, 0)
-        if record is not None and wanted != plan and not find_active(*work_units):
-            install_units(wanted, job, record)
-            systemctl("restart", "--", own_timer)
+    except PcsxError:  # without quorum, the next monitor tries again
+        return OK
+    if record is None or find_active(*work_units):
+        return OK
+
+    if wanted != plan:
+        install_units(wanted, job, record)
+        systemctl("restart", "--", own_timer)
+    if wanted.rules().is_overdue(record):
+        _begin_overdue_run(resource)
     return OK
+
+
+def _begin_overdue_run(resource: str) -> None:
+    """Begin a run that could not be claimed when it was due, for example for lack of a leader."""
+    runner = runner_unit(resource)
+    # Otherwise a node that cannot begin any run would keep the job, and nothing would report it.
+    if read_properties(runner, "ActiveState")["ActiveState"] == "failed":
+        raise ActionFailed(f"a run is overdue, because {runner} has failed")
+    systemctl("start", "--", runner)
 
 
 def stop(resource: str) -> int:

@@ -20,7 +20,7 @@ from pcsx.services.job.runner.systemd import find_active, read_properties, syste
 from pcsx.services.ocf.call import ActionFailed
 
 _CLAIM_RETRY_S: Final = 45.0
-"""It is less than `rules.LATE_S`, after which the run counts as missed."""
+"""After that, the agent's monitor begins the run once the cluster is available again."""
 _POLL_S: Final = 1.0
 _STARTED_AT: Final = "InactiveExitTimestampMonotonic"
 _CODE_EXITED: Final = "1"
