@@ -528,6 +528,7 @@ IMPORTING_A_SERVICE = {
     "pcsx.services.app.config": "the daemon itself runs the unit of a command, without the agent",
     "pcsx.services.hetzner.commands.membership": "setup, joining and removal keep the server IDs",
     "pcsx.services.job.config": "the logs and the comparison of files need the units of a job",
+    "pcsx.services.job.swapping": "a command that a job runs records its stop of the service",
     "pcsx.services.nfs.rules": "`change/review.py` lists all rules, in their order",
     "pcsx.services.vm.rules": "the same",
     "pcsx.services.volume.change_rules": "the same",

@@ -36,6 +36,16 @@ class JobRun(TypedDict):
     """Whether it has taken longer than the time between two runs."""
 
 
+class ServiceStop(TypedDict):
+    """The temporary changes with which the `run` has stopped the service that its job runs with."""
+
+    run: str
+    clients: list[str]
+    """The commands whose leases the runner renews."""
+    until_s: int
+    """When the run is ended; 0 once it has started the service again."""
+
+
 class JobRecord(TypedDict):
     """What has become of each time at which a job was due."""
 
@@ -52,6 +62,9 @@ class JobRecord(TypedDict):
     is_disabled: bool
     runs: list[JobRun]
     """The latest runs, and the latest that went wrong. The newest is last."""
+    unit: NotRequired[str]
+    """The systemd service of the last run, by which a command knows that it is a part of it."""
+    service_stop: NotRequired[ServiceStop]
 
 
 class StoredJobRecord(TypedDict):
@@ -64,6 +77,12 @@ class StoredJobRecord(TypedDict):
 def last_started_run(record: JobRecord) -> JobRun | None:
     """Return the newest run that was not missed."""
     return next((run for run in reversed(record["runs"]) if run["result"] != "missed"), None)
+
+
+def find_service_stop(record: JobRecord, id: str) -> ServiceStop | None:
+    """Return how the run *id* has stopped its service, if it has."""
+    stop = record.get("service_stop")
+    return stop if stop is not None and stop["run"] == id else None
 
 
 def next_run_s(record: JobRecord) -> int:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import sys
 import time
 from collections.abc import Iterator
 
@@ -183,6 +184,27 @@ def test_job_follows_its_service_and_its_deletion_leaves_nothing(cluster: Cluste
     cluster.pcsx("resource delete tick shop --wait")
     assert cluster.raw_status()["cluster"]["job_records"] == {}
     assert "tick" not in target.run("ls /run/systemd/system /run/pcsx-jobs").out
+
+
+def test_job_stops_its_service_only_while_it_runs(cluster: Cluster):
+    cluster.pcsx(f"{shop.RECIPE} --wait")
+    pcsx = f"{sys.executable} -m pcsx"
+    stop = f"{pcsx} resource disable shop --wait && ! systemctl is-active pcsx-app-shop-server"
+    values = f"with=shop {NEVER_SOON} drain_timeout=50s --idempotent --update --wait"
+
+    def run_backup(command: str) -> str:
+        cluster.pcsx(f"recipe app backup 'command={stop} && {command}' {values}")
+        cluster.pcsx("job run backup --wait=200", check=False)
+        until(lambda: "is-managed" not in cluster.pcsx("config save -").out, 60, "the undo", 1)
+        until(lambda: cluster.where("shop-server"), 60, "the service returns", 1)
+        return results(cluster, "backup")[-1]
+
+    # The pause outlasts a lease that is not renewed.
+    copy = "sleep 20 && ! systemctl is-active pcsx-app-shop-server"
+    assert run_backup(f"{copy} && {pcsx} resource enable shop --wait") == "succeeded"
+    assert run_backup("true") == "failed"
+    assert run_backup("sleep 1000") == "interrupted"
+    cluster.pcsx("resource delete backup shop --wait")
 
 
 def test_existing_timer_is_a_job_and_an_edit_takes_effect(cluster: Cluster):

@@ -113,10 +113,13 @@ class TimedUndo(MemberPart):
         return []
 
     def renew(self, client: str, user: str, extra_ms: int, now: Now) -> None:
-        """Renew the leases of the temporary changes that *user* has made as *client*."""
+        """Renew the leases of the temporary changes that *user* has made as *client*.
+
+        Root may renew anybody's, as the runner of a job does for the job's user.
+        """
         for name, timer in self._timers.by_name.items():
             change = timer.record.change if timer.record else None
-            if change is not None and (change.client_id, change.user) == (client, user):
+            if change is not None and change.client_id == client and user in (change.user, "root"):
                 self._timers.renew(name, now, extra_ms)
 
     def sync_deadlines(self, now: Now) -> list[Effect]:

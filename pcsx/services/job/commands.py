@@ -13,8 +13,8 @@ from pcsx.common.job_runs import JobRecord, JobRun
 from pcsx.errors import Failed, TimedOut
 from pcsx.protocol import GetJobRecord, GetStatus, RunAgent
 from pcsx.services.job.rules import clear_troubles, rewind_to
-from pcsx.services.job.runner.record import swap_record
 from pcsx.services.job.service import JOB_AGENT
+from pcsx.services.job.swapping import swap_record
 from pcsx.shell.context import WAIT_S
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
@@ -132,6 +132,6 @@ def clear(run: Run, words: list[str]) -> None:
     def change(record: JobRecord | None) -> JobRecord | None:
         return record and rewind_to(clear_troubles(record, math.inf), int(time.time()))
 
-    swap_record(run.source, job, change)
+    swap_record(run.source.call, job, change)
     run.mark_changed()
     run.done(f"Cleared the problems of {words[0]}.")

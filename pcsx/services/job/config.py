@@ -56,6 +56,14 @@ def with_timezone(calendar: str, timezone: str) -> str:
     return f"{times} {own_timezone or timezone}"
 
 
+def parse_drain_timeout_s(params: Mapping[str, str]) -> float:
+    """Return how long a run may hold up its service, or raise `ValueError`."""
+    drain_timeout_ms = parse_duration_ms(params.get("drain_timeout") or DRAIN_TIMEOUT)
+    if drain_timeout_ms is None:
+        raise ValueError("drain_timeout must be a duration, such as 30min")
+    return drain_timeout_ms / 1000
+
+
 class Job(NamedTuple):
     """A job: either an *application* with its *calendars*, or an existing *timer*."""
 
@@ -72,17 +80,14 @@ class Job(NamedTuple):
         if not re.fullmatch(r"[A-Za-z][\w+-]*(/[\w+-]+)*", timezone, re.ASCII):
             raise ValueError("timezone must be a name such as Europe/Berlin or UTC")
 
-        drain_timeout_ms = parse_duration_ms(params.get("drain_timeout") or DRAIN_TIMEOUT)
-        if drain_timeout_ms is None:
-            raise ValueError("drain_timeout must be a duration, such as 30min")
-
+        drain_timeout_s = parse_drain_timeout_s(params)
         if timer := params.get("timer", ""):
             _require_only_timer(params)
-            return cls(None, (), timer, timezone, drain_timeout_ms / 1000)
+            return cls(None, (), timer, timezone, drain_timeout_s)
 
         schedule = params.get("schedule", "")
         calendars = tuple(with_timezone(text, timezone) for text in _parse_schedule(schedule))
-        return cls(_parse_application(params), calendars, "", timezone, drain_timeout_ms / 1000)
+        return cls(_parse_application(params), calendars, "", timezone, drain_timeout_s)
 
 
 class TimerSettings(NamedTuple):

@@ -18,6 +18,7 @@ from pcsx.common.job_runs import (
     JobRecord,
     JobRun,
     RunResult,
+    find_service_stop,
     last_started_run,
 )
 
@@ -94,6 +95,11 @@ class JobRules(NamedTuple):
         run = find_run(record, id)
         if run is None or run["result"] != "running":
             return record
+
+        stop = find_service_stop(record, id)
+        if result == "succeeded" and stop is not None and stop["until_s"]:
+            result = "failed"
+            reason = "it left its service stopped, so the cluster starts that again"
 
         if result == "succeeded":
             # Whoever has requested a run needs no more alerts about the earlier ones.

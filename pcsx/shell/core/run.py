@@ -123,14 +123,18 @@ class Run(CommandContext):
         if new != base:
             from pcsx.change.review import review_change
             from pcsx.shell.agents.secrets import learn_private_words
+            from pcsx.shell.core.job_stops import bound_to_calling_job
             from pcsx.shell.core.review_facts import pending_change
 
             learn_private_words(self, new)
-            change = pending_change(self, base, new, origin, guarded=guarded and undo_s is None)
-            review = reviewer(base, new) if reviewer else review_change(change)
-            # A command has printed the findings on its arguments; a session outlives its commits.
-            shown = [] if reviewer else list(self.findings)
-            review = self._conclude(review, shown, exact=exact, undo_s=undo_s)
+            is_guarded = guarded and undo_s is None
+            with bound_to_calling_job(self, base, new, undo_s) as bound:
+                change = pending_change(self, base, bound.new, origin, guarded=is_guarded)
+                review = reviewer(base, bound.new) if reviewer else review_change(change)
+                # A command has printed the findings on its arguments, but a session outlives its
+                # commits.
+                shown = [] if reviewer else list(self.findings)
+                review = self._conclude(review, shown, exact=exact, undo_s=bound.undo_s)
             if review.change.base is not base:
                 newest = review.change.base
             base = review.change.base

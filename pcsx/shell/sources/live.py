@@ -156,6 +156,11 @@ class LiveSource:
             self._name += HOLDER
 
     @property
+    def client_name(self) -> str:
+        """Return the name under which the cluster records the changes of this command."""
+        return self._name
+
+    @property
     def client(self) -> Client:
         """Return the connection, which is made if necessary."""
         if self._client is None:

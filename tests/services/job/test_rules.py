@@ -125,6 +125,13 @@ def test_overrun_is_reported_after_the_run_has_succeeded():
     assert at(9000).note_overrun(after_run()) == after_run()
 
 
+@pytest.mark.parametrize(("until_s", "result"), [(0, "succeeded"), (1300, "failed")])
+def test_run_that_leaves_its_service_stopped_has_failed(until_s, result):
+    record = at(1010).claim(at(1001).take_over(None), "a", is_requested=False)
+    record["service_stop"] = {"run": "a", "clients": ["c"], "until_s": until_s}
+    assert summary(at(1012).finish(record, "a", "succeeded", "")) == [(result, 1010, 1)]
+
+
 def test_disabled_job_and_changed_schedule_miss_nothing():
     disabled = {**after_run(), "is_disabled": True}
     enabled = at(9000).take_over(disabled)

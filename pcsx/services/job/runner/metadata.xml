@@ -45,7 +45,8 @@ this resource, and `pcsx job` shows its runs.
 </parameter>
 <parameter name="drain_timeout">
 <longdesc lang="en">How long a stop waits for a run in progress. It waits less if the timeout of the
-stop operation leaves no time for that.</longdesc>
+stop operation leaves no time for that. It also limits how long a run may keep the service that it
+runs with stopped.</longdesc>
 <shortdesc lang="en">Longest wait for a run</shortdesc>
 <content type="string" default="5min"/>
 </parameter>

@@ -8,7 +8,9 @@ from __future__ import annotations
 import math
 import os
 import time
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from threading import Event
 from typing import Final
 
 from pcsx.common.job_runs import JobRecord, RunResult
@@ -16,6 +18,7 @@ from pcsx.errors import PcsxError
 from pcsx.services.job.rules import find_run
 from pcsx.services.job.runner.plan import JobPlan, read_plan, take_request
 from pcsx.services.job.runner.record import update_record
+from pcsx.services.job.runner.service_stop import sustain_service_stop
 from pcsx.services.job.runner.systemd import find_active, read_properties, systemctl
 from pcsx.services.ocf.call import ActionFailed
 
@@ -42,7 +45,7 @@ def main(resource: str) -> int:
     if not _claim_run(plan, id, is_requested=is_requested):
         return 0
 
-    result, reason = _run_service(plan.service)
+    result, reason = _supervise_run(plan, id)
     print(f"The run's result is: {result}" + (f" ({reason})" if reason else ""), flush=True)
     rules = (read_plan(resource) or plan).rules()
 
@@ -58,7 +61,10 @@ def _claim_run(plan: JobPlan, id: str, *, is_requested: bool) -> bool:
     """Return whether the log has granted the run *id* to this process."""
 
     def claim(record: JobRecord | None) -> JobRecord | None:
-        return record and plan.rules().claim(record, id, is_requested=is_requested)
+        if record is None:
+            return None
+        claimed = plan.rules().claim(record, id, is_requested=is_requested)
+        return {**claimed, "unit": plan.service} if find_run(claimed, id) else claimed
 
     try:
         record = update_record(plan.socket, plan.resource, claim, _CLAIM_RETRY_S)
@@ -68,6 +74,21 @@ def _claim_run(plan: JobPlan, id: str, *, is_requested: bool) -> bool:
 
     run = record and find_run(record, id)
     return run is not None and run["result"] == "running"
+
+
+def _supervise_run(plan: JobPlan, id: str) -> tuple[RunResult, str]:
+    """Perform the claimed run *id*, and return its result."""
+    has_ended = Event()
+    with ThreadPoolExecutor(1) as threads:
+        interruption = threads.submit(sustain_service_stop, plan, id, has_ended)
+        try:
+            outcome = _run_service(plan.service)
+        finally:
+            has_ended.set()
+
+    if reason := interruption.result():
+        return "interrupted", reason
+    return outcome
 
 
 def _run_service(service: str) -> tuple[RunResult, str]:
