@@ -101,6 +101,7 @@ nav:
   - Internals:
       - internals/ring.md
       - internals/handshakes.md
+      - internals/watchdogs.md
       - internals/scheduler.md
       - internals/ownership.md
       - internals/fence-race.md

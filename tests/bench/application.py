@@ -5,8 +5,8 @@ the cluster connects every 5 ms. `--only` selects from these parts:
 
 - crash: `kill -9`, beside the same program under systemd's `Restart=always` on the same machine.
 - dependency: the program exits at each start for a minute. The time counts from the end of that.
-- watchdog: a power cut with watchdog fencing, beside Pacemaker with diskless SBD and pcsx 0.6.0.
-  The watchdogs are pipes; the wait is the same.
+- watchdog: a power cut with watchdog fencing, beside Pacemaker with diskless SBD. The watchdogs are
+  pipes; the wait is the same.
 - two-nodes: a power cut under a virtual IP with `requires=nothing`, beside keepalived.
 - saturation, only on request: the longest time between two feeds in ten minutes of full load.
 """
@@ -33,7 +33,6 @@ from tests.live.cluster import SERVICE, Cluster
 from tests.live.lab import Lab, Machine
 from tests.live.node_loss import come_back
 from tests.live.systemd import SystemdMachine
-from tests.released.tree import compiled_release
 
 OUTAGE_S: Final = 60
 SATURATION_S: Final = 600
@@ -134,9 +133,9 @@ def _cut_power(lab: Lab, victim: Machine, *, is_dc: bool) -> float:
     return downtime_s
 
 
-def _measure_pcsx_watchdog(runs: int, source: Path | None = None) -> list[float]:
+def _measure_pcsx_watchdog(runs: int) -> list[float]:
     times = []
-    with _three_nodes(source) as cluster:
+    with _three_nodes() as cluster:
         print(cluster.pcsx("--version").out.strip())
         for _ in range(runs):
             _recover(cluster)
@@ -159,15 +158,10 @@ def _measure_pacemaker_watchdog(runs: int) -> list[float]:
 
 
 def measure_watchdog(runs: int) -> None:
-    """Print the downtime after a power cut, beside Pacemaker's and that of release 0.6.0."""
+    """Print the downtime after a power cut, beside Pacemaker's."""
     ours = _measure_pcsx_watchdog(runs)
     pacemaker = _measure_pacemaker_watchdog(runs)
-    with compiled_release("0.6.0", parent="/var/tmp") as source:  # the machines have their own /tmp
-        released = _measure_pcsx_watchdog(runs, source)
-
-    name = "power cut with watchdog fencing"
-    rows = [(name, ours, "Pacemaker, SBD", pacemaker, 1.0), (name, ours, "0.6.0", released, 0.6)]
-    print(compared(rows))
+    print(compared([("power cut with watchdog fencing", ours, "Pacemaker, SBD", pacemaker, 0.5)]))
 
 
 def measure_saturation(busy_loops: int | None) -> None:
@@ -184,8 +178,12 @@ def measure_saturation(busy_loops: int | None) -> None:
         print(cluster.pcsx("stonith watchdog status").out.strip())
         for machine in lab.machines:
             gap_s = gaps_s[_watchdog_of(machine)]
-            losses = (machine.place / "share/daemon.log").read_text().count("has no quorum")
-            print(f"{machine.name}: at most {gap_s:.2f} s between feeds; {losses} losses of quorum")
+            log = (machine.place / "share/daemon.log").read_text()
+            print(
+                f"{machine.name}: at most {gap_s:.2f} s between feeds; "
+                f"{log.count('has no quorum')} losses of quorum, "
+                f"{log.count('lease has ended')} of the lease, {log.count(' stop ok ')} stops"
+            )
 
 
 def _watchdog_of(machine: Machine) -> Path:
@@ -193,17 +191,10 @@ def _watchdog_of(machine: Machine) -> Path:
 
 
 @contextmanager
-def _three_nodes(source: Path | None = None) -> Iterator[Cluster]:
-    """Yield a cluster with watchdog fencing that is running the program.
-
-    *source* is the tree of another release of pcsx.
-    """
+def _three_nodes() -> Iterator[Cluster]:
+    """Yield a cluster with watchdog fencing that is running the program."""
     with Lab(3, SystemdMachine) as lab, ExitStack() as pipes:
         drop_in = "[Service]\nEnvironment=PCSX_TEST_WATCHDOG=/rig\n"
-        if source is not None:
-            drop_in += f"Environment=PYTHONPATH={source}\n"
-            lab.environment["PYTHONPATH"] = str(source)
-
         cluster = Cluster(lab)
         shop.install(lab)
         for machine in lab.machines:

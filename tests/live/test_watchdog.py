@@ -84,26 +84,24 @@ def guarded() -> Iterator[tuple[Cluster, dict[str, FakeWatchdog]]]:
 
 
 @pytest.mark.gate
-def test_a_machine_that_is_cut_off_is_ended_by_its_watchdog_and_then_replaced(
+def test_machine_that_is_cut_off_stays_up_and_one_that_hangs_is_reset(
     guarded: tuple[Cluster, dict[str, FakeWatchdog]], figure: Callable[..., None]
 ):
     cluster, devices = guarded
     shown = cluster.pcsx("status --full").out
-    assert shown.count(f"watchdog {TIMEOUT_S} s, resets on loss of quorum") == 3, shown
+    assert shown.count(f"watchdog {TIMEOUT_S} s, used for fencing") == 3, shown
     victim = cluster.holder()
     probe = cluster.lab.probe(SERVICE)
     cut = victim.cut_link()
     others = [machine for machine in cluster.lab.machines if machine is not victim]
     taken = until(lambda: any(m.holds(SERVICE) for m in others), 60, "the address elsewhere", 0.01)
-    (reset_at,) = devices[victim.name].resets
-    seen = probe.stop()
-    assert reset_at < taken and seen.doubled == []
-    figure("cable cut, watchdogs only", "reset by its watchdog", reset_at - cut)
+    assert probe.stop().doubled == []
+    assert not victim.holds(SERVICE) and not devices[victim.name].resets
     figure("cable cut, watchdogs only", "address taken over", taken - cut)
     output = json.loads(cluster.pcsx(f"stonith history show {victim.name} --json", others[0]).out)
     assert (output["data"][0]["verdict"], output["data"][0]["device"]) == ("done", "watchdog")
 
-    second = cluster.dc()
+    second = others[0]
     os.kill(brain_of(second), 19)
     until(lambda: devices[second.name].resets, 20, "a hung brain is ended by the watchdog")
 

@@ -279,8 +279,8 @@ CLUSTER: Final = _table((
     )),
     _clockless(_time(
         "stonith-watchdog-timeout", "0",
-        "How long to wait before assuming that a lost node has been reset by its watchdog (0 "
-        "disables watchdog fencing)",
+        "How long to wait before assuming that a lost node has stopped its services or been reset "
+        "by its watchdog (0 disables watchdog fencing)",
         "fencing-watchdog-timeout",
     ), "0"),
     _clockless(Option(

@@ -119,8 +119,8 @@ class Takeover:
 
         if watchdog_ms and resets_without_quorum:
             wait_ms = keep_ms + 2 * watchdog_ms
-            row = "an armed watchdog that resets the node on loss of quorum"
-            return Wait(kind, _add_drift_margin(wait_ms), row, "its watchdog will reset it")
+            row = "an armed watchdog that is used for fencing"
+            return Wait(kind, _add_drift_margin(wait_ms), row, "its watchdog lease will expire")
 
         if not worst.stops_on(node):
             why = "it is configured to keep running services without quorum"

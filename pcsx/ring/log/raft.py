@@ -160,7 +160,7 @@ class Log(RaftState):
         A node keeps quorum only for a fixed time after such a contact, so the wait for its watchdog
         counts from here. The result is the later of two times: when its last clock stamp reached
         this leader, and when a quorum can last have confirmed an earlier leader
-        (docs/internals/ring.md, 7.50).
+        (docs/internals/watchdogs.md).
         """
         if not isinstance(self.role, Leading):
             return None

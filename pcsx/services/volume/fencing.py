@@ -53,7 +53,7 @@ def _find_gap(change: PendingChange) -> tuple[str, str] | None:
     fencing = devices_of(change.new)
     members = _list_members(change.new)
 
-    # A watchdog resets a node that has lost quorum, and in a bare pair both nodes lose it.
+    # A watchdog fences a node that has lost quorum, and in a bare pair both nodes lose it.
     has_device = fencing.enabled and fencing.devices
     if len(members) == 2 and not has_device and not change.facts.witness_addresses():
         return "these two nodes have neither a witness nor a fence device", _PAIR_HINT

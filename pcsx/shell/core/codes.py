@@ -422,7 +422,7 @@ watchdog-unused: A fence_watchdog device only limits watchdog fencing to some no
 on, run pcsx stonith watchdog enable.
 watchdog-busy: Only one program can use a watchdog, and another one has opened it.
 watchdog-needs-witness: When the link between two nodes fails, both lose quorum. A witness gives \
-quorum to one of them, so that only the other is reset.
+quorum to one of them, so that only the other stops its services.
 bootstrap-key-left: The bootstrap key is still on a cluster node. It is needed only to add remote \
 or guest nodes.
 

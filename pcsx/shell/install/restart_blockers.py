@@ -48,7 +48,7 @@ class OnlinePeer(NamedTuple):
     """False if its disk is full or gone, or if its daemon is not responding."""
     reaches_witness: bool = True
     resets_without_quorum: bool = False
-    """Whether its watchdog resets it when quorum is lost."""
+    """Whether it must stop its services or be reset when quorum is lost."""
 
 
 class QuorumOutlook(NamedTuple):
@@ -128,7 +128,7 @@ def quorum_blocker(outlook: QuorumOutlook, me: str, *, is_frozen: bool) -> Resta
             f"When all voters are online, run: {RETRY}",
         )
 
-    # Maintenance mode protects the services, but a watchdog would still reset its node.
+    # Maintenance mode protects the services, but only once the watchdogs are paused.
     can_freeze = not any(peer.resets_without_quorum for peer in outlook.peers)
     if not outlook.peers or (is_frozen and can_freeze):
         return None

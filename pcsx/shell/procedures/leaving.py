@@ -149,8 +149,8 @@ def _consequence(run: Run, status: StatusReply, remaining: list[str]) -> str:
     from pcsx.status.model import resets_without_quorum
 
     watched = {node["name"] for node in status["nodes"] if resets_without_quorum(node)}
-    if reset := [name for name in remaining if name in watched]:
-        return f"watchdog fencing would reset {' and '.join(reset)}"
+    if stopped := [name for name in remaining if name in watched]:
+        return f"watchdog fencing would stop all services on {' and '.join(stopped)}"
 
     cib = run.cib()
     who = " and ".join(remaining)

@@ -87,7 +87,7 @@ def enable_watchdog_fencing(run: Run, search: WatchdogSearch) -> None:
     else:
         _await_reliance(run)
 
-    run.print(f"Watchdog fencing is enabled on {names}. A node that loses quorum is reset.")
+    run.print(f"Watchdog fencing is enabled on {names}. A node without quorum stops its services.")
     if software := [name for name in hardware if uses_softdog(hardware[name], search)]:
         run.warn(f"{listed(software)} will use softdog. Note that {SOFTDOG_LIMITS}.")
 

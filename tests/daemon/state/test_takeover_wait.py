@@ -95,7 +95,7 @@ def test_a_watchdog_that_bites_on_loss_of_quorum_makes_stops_needless():
     node_state = started("a", "b", watchdog="5000:quorum")
     found = wait(PROVEN, node_state=node_state)
     assert found.wait_ms == (6000 + 10_000) * 101 / 100
-    assert found.row == "an armed watchdog that resets the node on loss of quorum"
+    assert found.row == "an armed watchdog that is used for fencing"
 
 
 @pytest.mark.parametrize(

@@ -1,4 +1,4 @@
-"""The latest time from which another node can count its quorum (docs/internals/ring.md, 7.50)."""
+"""The latest time from which another node can count its quorum (docs/internals/watchdogs.md)."""
 
 from __future__ import annotations
 

@@ -31,7 +31,7 @@ def test_uninstall_that_costs_quorum_needs_force(typed):
     assert STOPPING in typed(cluster, 2, REMOVE).err
     typed(cluster, 1, "cluster stop")
     refusal = typed(cluster, 2, REMOVE).err
-    assert "watchdog fencing would reset n3" in refusal and STOPPING not in refusal
+    assert "would stop all services on n3" in refusal and STOPPING not in refusal
     assert STOPPING in typed(cluster, 2, refusal.rpartition("run: pcsx ")[2]).err
     assert STOPPING in typed(cluster, 1, REMOVE).err
     # The packages' hook relies on this exit status.

@@ -151,6 +151,24 @@ def test_hung_daemon_is_reset_before_the_takeover():
     assert powered_off(cluster) == [lost]
 
 
+@pytest.mark.parametrize("has_clock_stood", [False, True])
+def test_machine_that_has_overslept_with_its_watchdog_kills_its_service_first(has_clock_stood):
+    cluster = start(resources=KILLABLE)
+    sleeper = place_service(cluster, on_leader=False)
+    cluster.watchdogs.devices[sleeper].fires_after = 100
+    cluster.judge.exclusive = set()
+    cluster.run(1000)
+
+    cluster.pause(sleeper, 15_000, clock=has_clock_stood)
+    cluster.run(14_990)
+    assert len(cluster.active("db")) == 2
+
+    cluster.until(lambda: f"n{sleeper}" not in cluster.active("db"), 1000, 10)
+    assert [line for line in cluster.trace if "killing db" in line]
+    cluster.run(8000)
+    assert powered_off(cluster) == []
+
+
 # --- maintenance ----------------------------------------------------------------------------------
 
 

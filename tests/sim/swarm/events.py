@@ -27,6 +27,7 @@ _MONITOR: Final = ("monitor",)
 _TICKET: Final = ("ticket",)
 _VOLUME: Final = ("volume",)
 _WATCHDOG: Final = ("watchdog",)
+_LEASES: Final = ("watchdog-fencing",)
 
 
 def _name_of(function: Callable[..., object]) -> str:
@@ -109,7 +110,12 @@ FAULTS: Final = (
     _fault(watchdog_faults.stall_watchdog, _WATCHDOG, recovery_ms=20_000),
     _fault(watchdog_faults.fail_watchdog, _WATCHDOG),
     _fault(watchdog_faults.early_watchdog, _WATCHDOG, share=0.6),
-    _fault(watchdog_faults.isolate_and_hang, ("watchdog-fencing",), share=0.6),
+    _fault(watchdog_faults.isolate_and_hang, _LEASES, share=0.6),
+    _fault(watchdog_faults.network_outage, _LEASES, share=0.6),
+    _fault(watchdog_faults.lose_lease_with_bad_stops, _LEASES, needs_cleanup=True),
+    _fault(watchdog_faults.pause_while_stopping, _LEASES, share=0.6),
+    _fault(watchdog_faults.cut_off_as_maintenance_changes, _LEASES, ("cluster-maintenance",),
+           share=0.6),
 
     # --- disks. Nothing is promised if a second one loses its data.
     _fault(cluster_faults.fill, FENCING, group="failing disk"),

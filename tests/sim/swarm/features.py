@@ -63,6 +63,13 @@ def _policy(name: str) -> Feature:
     return Feature(name, share=0.15, group="policy", properties={"no-quorum-policy": name})
 
 
+def _run_db_in_container(resources: str) -> str:
+    opening = '<primitive id="db" class="ocf" '
+    return resources.replace(
+        f'{opening}provider="pcsx" type="dummy"', f'{opening}provider="heartbeat" type="podman"'
+    )
+
+
 FEATURES: Final = (
     # --- the ring. Large clusters and fast heartbeats cost the most processor time.
     _size(1, 0.08), _size(2, 0.45), _size(3, 0.5), _size(4, 0.03), _size(5, 0.01), _size(7, 0.002),
@@ -92,6 +99,7 @@ FEATURES: Final = (
     Feature("watchdog", share=0.08, arguments={"watchdog_ms": 5000}, needs_power_on=True),
     Feature("discovered-watchdog", share=0.5, needs=(("watchdog-fencing",),),
             properties={"arm-watchdog": "hardware"}, before_boot=set_up.discover_watchdogs),
+    Feature("killable", share=0.5, needs=(("watchdog-fencing",),), rewrite=_run_db_in_container),
     Feature("unarmed-watchdog", share=0.5, needs=(("watchdog",), ("no-fencing", *DEVICE)),
             before_boot=set_up.discover_watchdogs),
     Feature("automatic-watchdog", share=0.5, needs=(("watchdog",),),

@@ -71,8 +71,9 @@ def setup(run: Run, words: list[str]) -> None:
     the same command on all nodes at once. If an error occurs or you press Ctrl-C, the setup is
     rolled back.
 
-    Without a BMC, use --fencing watchdog, which resets a node that loses quorum or hangs. No
-    cluster is created unless every node has a watchdog. See pcsx stonith watchdog enable --help.
+    Without a BMC, use --fencing watchdog, which resets a node that hangs, or that loses quorum and
+    cannot stop its services. No cluster is created unless every node has a watchdog. See pcsx
+    stonith watchdog enable --help.
 
     With --cloud hetzner, the command takes an API token from HCLOUD_TOKEN, or else asks for it, or
     reads it from stdin. See pcsx hetzner enable --help.

@@ -36,9 +36,9 @@ def register(level: CommandGroup) -> None:
 def enable(run: Run, words: list[str]) -> None:
     """Find and arm the watchdog of each node, and use it for fencing.
 
-    From then on, a node is reset if it loses quorum or its daemon hangs. Nodes that join later arm
-    their watchdogs too. A two-node cluster needs a witness. Nothing is changed unless every node
-    can take part, and no service is restarted.
+    From then on, a node that loses quorum stops its services. It is reset if that fails, or if its
+    daemon hangs. Nodes that join later arm their watchdogs too. A two-node cluster needs a witness.
+    Nothing is changed unless every node can take part, and no service is restarted.
 
     softdog cannot reset a locked-up kernel or a paused virtual machine, so it is used only if you
     specify --softdog.
