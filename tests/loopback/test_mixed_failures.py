@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 
 from tests.loopback.mixed_failures_support import (
     NODES,
@@ -161,4 +162,6 @@ def test_watchdog_of_a_lost_node_is_given_its_own_timeout(mixed: MixedCluster, i
 
     mixed.wait(lambda: set(mixed.hosts("web")) - {"n2"}, "web is taken over")
     journals = mixed["n1"].log.read_text() + mixed["n3"].log.read_text()
-    assert "waiting up to 26260 ms for the watchdog on n2" in journals
+    # The wait of 26.3 s counts from the last contact. A timeout of 6 s would give 18.2 s.
+    wait = re.search(r"waiting up to (\d+) ms for the watchdog", journals)
+    assert wait and 20_200 <= int(wait[1]) <= 26_260

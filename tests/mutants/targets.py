@@ -19,6 +19,8 @@ TARGETS: Final = {
     "pcsx/daemon/fencing/fence_race.py": ("tests/daemon/fencing/test_fence_race.py",),
     "pcsx/daemon/fencing/turn_guard.py": ("tests/daemon/fencing/test_turn_guard.py",),
     "pcsx/daemon/fencing/watchdog_policy.py": ("tests/daemon/fencing/test_watchdog_policy.py",),
+    "pcsx/daemon/fencing/watchdog_promise.py": ("tests/daemon/fencing/test_watchdog_policy.py",),
+    "pcsx/daemon/fencing/watchdog_lease.py": ("tests/daemon/fencing/test_watchdog_lease.py",),
     # Ownership
     "pcsx/daemon/state/ownership.py": ("tests/daemon/state/test_ownership.py",),
     # Promotion
