@@ -123,6 +123,13 @@ def _create_machines(name: str, *, is_light: bool, count: int) -> DiskMachines:
     return DiskMachines(count, name, memory="1G", packages=PACKAGES)
 
 
+def prepare_engines(machines: DiskMachines, *, is_light: bool) -> None:
+    """Configure Docker and Podman for the machines' kernel."""
+    # The root of a light machine is an overlay, which cannot hold another one.
+    machines.put("/root/setup", _SETUP)
+    machines.everywhere(f"/root/setup {'vfs' if is_light else 'overlay'}")
+
+
 def install_engine(machines: DiskMachines, engine: str) -> None:
     """Have *engine* start at boot, with its restart policies, and give it the images."""
     units = "docker.socket docker" if engine == "docker" else "podman-restart"
@@ -139,9 +146,7 @@ def container_cluster(
     with machines:
         cluster = VolumeCluster(machines, has_witness=has_witness)
         if not machines.kept:
-            # The root of a light machine is an overlay, which cannot hold another one.
-            machines.put("/root/setup", _SETUP)
-            machines.everywhere(f"/root/setup {'vfs' if is_light else 'overlay'}")
+            prepare_engines(machines, is_light=is_light)
             machines.put(FILE, STACK)
             cluster.create()
         yield cluster

@@ -6,7 +6,6 @@ import re
 import time
 from collections.abc import Iterator
 from pathlib import Path
-from tempfile import TemporaryDirectory
 
 import pytest
 
@@ -14,14 +13,14 @@ import pcsx
 from pcsx.ring.feature_levels import FEATURES
 from tests.figures import Figure
 from tests.machines import readme
-from tests.machines.cluster import WEB, Cluster, package
-from tests.machines.images import cached_directory
+from tests.machines.cluster import WEB, Cluster
 from tests.machines.pages import fenced_cluster
 from tests.machines.postgresql import Database, SingleSession
+from tests.machines.released_packages import released_package
 from tests.machines.rig import NET, Machines, until
 from tests.machines.scenario import PATIENCE_S, move_by
 from tests.machines.watch import Client
-from tests.released.tree import COMMITS, RELEASED_VERSION, unpack_released
+from tests.released.tree import RELEASED_VERSION
 
 pytestmark = pytest.mark.live
 
@@ -39,18 +38,6 @@ printf '#!/bin/sh\nexec strace -o /dev/null -e inject=rename:delay_exit=10ms dpk
 echo 'Dir::Bin::dpkg "/usr/local/bin/slow-dpkg";' >/etc/apt/apt.conf.d/slow-dpkg
 """
 """As on a slow disk, the files of two versions are mixed for longer than a monitor's interval."""
-
-
-def released_package(version: str = RELEASED_VERSION) -> Path:
-    """Return the Debian package of a release. It never changes, so it is built only once."""
-
-    def build(place: Path) -> None:
-        place.mkdir()
-        with TemporaryDirectory() as sources:
-            unpack_released(Path(sources), version)
-            package(place, Path(sources))
-
-    return next(cached_directory("package", (COMMITS[version],), build).glob("*.deb"))
 
 
 @pytest.fixture(scope="module")

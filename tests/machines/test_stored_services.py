@@ -1,0 +1,53 @@
+"""This version takes over the services of each release from what that has left on the disks."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+import pytest
+
+from tests.machines.rig import until
+from tests.machines.stored_services import PACKAGES, SERVICES, WAIT_S, StoredServices
+from tests.machines.volume_support import SPEED_UP, DiskMachines
+from tests.stored.archives import AGENT_ARCHIVES, STORED, unpack
+
+pytestmark = pytest.mark.live
+
+
+@pytest.mark.parametrize("archive", AGENT_ARCHIVES)
+def test_services_of_a_release_return_with_all_their_data(archive: str, tmp_path: Path):
+    unpack(STORED / archive, tmp_path)
+    stored = json.loads((tmp_path / "contents.json").read_text())
+
+    with DiskMachines(2, "stored", memory="1G", packages=PACKAGES) as machines:
+        machines.update_code()
+        machines.everywhere(SPEED_UP)
+        services = StoredServices(machines)
+        services.install_programs()
+        services.restore(tmp_path)
+        copies = services.identify_copies()
+
+        cluster = services.cluster
+        services.start_daemons()
+        until(lambda: cluster.online() == ["n1", "n2"], WAIT_S, "both nodes are online", 5)
+        assert services.list_job_runs() == stored["backup"]
+
+        # All services at once would overload these machines.
+        cluster.run(f"pcsx resource disable backup {' '.join(map(ids_of, SERVICES))} --force")
+        cluster.run("pcsx property set maintenance-mode=false --force")
+        for id in SERVICES:
+            cluster.run(f"pcsx resource enable {ids_of(id)} --force")
+            services.await_redundancy(id)
+            assert services.read(id) == stored[id]
+
+            services.write(id, len(stored[id]) + 1)
+            cluster.run(f"pcsx resource disable {ids_of(id)} --force --wait={WAIT_S}")
+
+        # An agent that did not recognize a node's copy would have replaced it.
+        assert services.identify_copies() == copies
+
+
+def ids_of(service: str) -> str:
+    """Return the resources that do the work of *service*."""
+    return f"{service} {service}-data" if service in ("shop", "stack") else service
