@@ -310,8 +310,8 @@ _pcsx_options() {
         'resource debug-promote') printf '%s\n' '--full' ;;
         'resource debug-start') printf '%s\n' '--full' ;;
         'resource debug-stop') printf '%s\n' '--full' ;;
-        'resource defaults') printf '%s\n' '--all' '--full' '--no-expire-check' '--output-format=' ;;
-        'resource defaults config') printf '%s\n' '--all' '--full' '--no-expire-check' '--output-format=' ;;
+        'resource defaults') printf '%s\n' '--all' '--full' '--no-expire-check' '--output-format=' '--show-secrets' ;;
+        'resource defaults config') printf '%s\n' '--all' '--full' '--no-expire-check' '--output-format=' '--show-secrets' ;;
         'resource describe') printf '%s\n' '--full' ;;
         'resource disable') printf '%s\n' '--safe' '--no-strict' '--simulate' '--brief' ;;
         'resource failcount') printf '%s\n' '--full' ;;
@@ -321,8 +321,8 @@ _pcsx_options() {
         'resource manage') printf '%s\n' '--monitor' ;;
         'resource move') printf '%s\n' '--promoted' '--master' '--strict' '--autodelete' '--keep-constraint' ;;
         'resource move-with-constraint') printf '%s\n' '--promoted' '--master' ;;
-        'resource op defaults') printf '%s\n' '--all' '--full' '--no-expire-check' '--output-format=' ;;
-        'resource op defaults config') printf '%s\n' '--all' '--full' '--no-expire-check' '--output-format=' ;;
+        'resource op defaults') printf '%s\n' '--all' '--full' '--no-expire-check' '--output-format=' '--show-secrets' ;;
+        'resource op defaults config') printf '%s\n' '--all' '--full' '--no-expire-check' '--output-format=' '--show-secrets' ;;
         'resource refresh') printf '%s\n' '--node=' '--strict' '--full' ;;
         'resource relations') printf '%s\n' '--full' ;;
         'resource safe-disable') printf '%s\n' '--no-strict' '--simulate' '--brief' ;;
@@ -349,8 +349,8 @@ _pcsx_options() {
         'stonith cleanup') printf '%s\n' '--node=' '--strict' ;;
         'stonith config') printf '%s\n' '--output-format=' '--full' '--show-secrets' ;;
         'stonith create') printf '%s\n' '--group=' '--before=' '--after=' '--disabled' '--no-default-ops' '--agent-validation' '--no-test' ;;
-        'stonith defaults') printf '%s\n' '--all' '--full' '--no-expire-check' '--output-format=' ;;
-        'stonith defaults config') printf '%s\n' '--all' '--full' '--no-expire-check' '--output-format=' ;;
+        'stonith defaults') printf '%s\n' '--all' '--full' '--no-expire-check' '--output-format=' '--show-secrets' ;;
+        'stonith defaults config') printf '%s\n' '--all' '--full' '--no-expire-check' '--output-format=' '--show-secrets' ;;
         'stonith describe') printf '%s\n' '--full' ;;
         'stonith failcount') printf '%s\n' '--full' ;;
         'stonith failcount show') printf '%s\n' '--full' ;;
@@ -358,8 +358,8 @@ _pcsx_options() {
         'stonith level') printf '%s\n' '--output-format=' '--full' ;;
         'stonith level config') printf '%s\n' '--output-format=' '--full' ;;
         'stonith list') printf '%s\n' '--nodesc' ;;
-        'stonith op defaults') printf '%s\n' '--all' '--full' '--no-expire-check' '--output-format=' ;;
-        'stonith op defaults config') printf '%s\n' '--all' '--full' '--no-expire-check' '--output-format=' ;;
+        'stonith op defaults') printf '%s\n' '--all' '--full' '--no-expire-check' '--output-format=' '--show-secrets' ;;
+        'stonith op defaults config') printf '%s\n' '--all' '--full' '--no-expire-check' '--output-format=' '--show-secrets' ;;
         'stonith refresh') printf '%s\n' '--node=' '--strict' ;;
         'stonith sbd device setup') printf '%s\n' '--yes' ;;
         'stonith sbd enable') printf '%s\n' '--no-watchdog-validation' ;;

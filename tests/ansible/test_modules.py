@@ -105,6 +105,27 @@ def test_the_configuration_is_not_logged(cluster: Collection):
     assert "geheim" in cluster.file.read_text()
 
 
+def test_info_returns_a_password_only_on_request(tmp_path: Path):
+    cluster = Collection(tmp_path)
+    text = "primitive p stonith:fence_ipmilan params ip=192.0.2.1 password=geheim\n"
+    cluster.run("config", content=text, force=True)
+
+    # The module reads a running cluster, so a wrapper claims one and otherwise uses the file.
+    membership = {"ok": True, "exit": 0, "data": {"name": "n1", "cluster": "prod", "nodes": []}}
+    wrapper = tmp_path / "wrapper"
+    wrapper.write_text(
+        f"#!/bin/sh\n[ $2 != cluster ] || exec echo '{json.dumps(membership)}'\n"
+        f'exec {cluster.program} -f {cluster.file} "$@"\n'
+    )
+    wrapper.chmod(0o755)
+    options = {"live": True, "gather": ["config"], "executable": str(wrapper)}
+
+    masked = cluster.run("info", **options)["config"]
+    assert "********" in masked and "geheim" not in masked
+    assert "geheim" in cluster.run("info", show_secrets=True, **options)["config"]
+    assert not cluster.run("config", content=masked, force=True)["changed"]
+
+
 def test_a_failure_has_the_message_of_pcsx(cluster: Collection):
     ran = cluster.run("property", values={"no-quorum-policy": "nonsense"})
     assert ran["failed"] and "no-quorum-policy" in ran["msg"] and ran["code"]

@@ -1,4 +1,4 @@
-"""Secrets stay hidden on a terminal, in the history and in reports, and stars never replace one."""
+"""Secrets stay hidden in displays, in the history and in reports, and stars never replace one."""
 
 from __future__ import annotations
 
@@ -85,7 +85,63 @@ def test_a_terminal_shows_no_secret_unless_it_is_asked_for(ready):
         assert "MARK" not in shown and "********" in shown, (line, shown)
     assert "pg://app:********@db/shop" in on_screen(ready, "resource config")
     assert "MARK10" in on_screen(ready, "config --show-secrets")
-    assert "MARK10" in ready("config").out
+
+
+DISPLAYS = (
+    "config",
+    "config --output-format=json",
+    "resource config",
+    "resource config --output-format=json",
+    "resource defaults",
+    "resource defaults config --output-format=json",
+    "alert config",
+    "alert config --output-format=json",
+    "node attribute",
+    "node attribute --output-format=json",
+    "property config",
+    "property config --output-format=json",
+    "configure show",
+    "configure show db",
+    "configure show xml",
+    "config checkpoint view 3",
+    "config checkpoint view 3 --format=json",
+)
+
+
+def test_displays_mask_secrets_in_pipes_and_json_unless_asked(ready):
+    for line in (*DISPLAYS, *(f"--json {line}" for line in DISPLAYS)):
+        shown = ready(line).out
+        assert "MARK" not in shown and "********" in shown, line
+        assert "MARK" in ready(line, "--show-secrets").out, line
+
+
+def test_drawn_transition_masks_secrets(ready, tmp_path):
+    ready.must("--force property set stonith-enabled=false")
+    file = tmp_path / "graph.xml"
+
+    assert ready("simulate -R -u n1 --graph", str(file)).status == 0
+
+    assert 'pin="********"' in file.read_text() and "MARK" not in file.read_text()
+
+
+def test_exports_keep_secrets(ready):
+    for line in (
+        "config save -",
+        "config --output-format=cmd",
+        "resource config --output-format=cmd",
+        "alert config --output-format=cmd",
+        "node attribute --output-format=cmd",
+        "cluster cib",
+    ):
+        exported = ready(line).out
+        assert "MARK" in exported and "********" not in exported, line
+
+
+def test_piped_display_loads_back_without_a_change(ready):
+    before = ready.cib
+    for line in ("configure show", "configure show xml"):
+        assert load(ready, ready(line).out).status == 0
+        assert ready.cib == before
 
 
 def test_a_report_has_no_secret_and_only_its_owner_reads_files_that_existed(ready, tmp_path):
@@ -226,4 +282,4 @@ def test_checkpoint_is_masked_on_a_terminal_in_every_format(ready):
         line = f"config checkpoint view 0.{checkpoint} --format {form}"
 
         assert "MARK" not in on_screen(ready, line)
-        assert "MARK10" in ready(line).out
+        assert "MARK10" in ready(line, "--show-secrets").out

@@ -1,4 +1,4 @@
-"""Find the parameters that agents declare private (secret), and mask them on a terminal."""
+"""Find the parameters that agents declare private (secret), and mask them in displays."""
 
 from __future__ import annotations
 
@@ -9,9 +9,11 @@ from typing import TYPE_CHECKING
 
 from pcsx.cib.security.secrets import with_stars
 from pcsx.text.plain_text import one_line
+from pcsx.text.redact import masked
 
 if TYPE_CHECKING:
     from pcsx.cib.document import Cib
+    from pcsx.pe.transition import Transition
     from pcsx.shell.context import CommandContext
 
 
@@ -64,9 +66,23 @@ def learn_private_words(run: CommandContext, cib: Cib) -> None:
 
 
 def shown_cib(run: CommandContext, cib: Cib | None = None) -> Cib:
-    """Return the configuration, or *cib*, for printing; on a terminal, secrets are masked."""
+    """Return the configuration, or *cib*, for display. Secrets are masked unless asked for.
+
+    Every command that displays the configuration must read it through this function.
+    """
     cib = run.cib() if cib is None else cib
-    is_text = run.output_format == "text" and not run.as_json
-    if not (is_text and sys.stdout.isatty()) or run.flag("show-secrets"):
+
+    # The commands exist to be run again, and would set each password to asterisks.
+    if run.flag("show-secrets") or run.output_format == "cmd":
         return cib
-    return with_stars(cib, private_in(run, cib), one_line)
+
+    is_on_screen = run.output_format == "text" and not run.as_json and sys.stdout.isatty()
+    return with_stars(cib, private_in(run, cib), one_line if is_on_screen else str)
+
+
+def shown_transition(run: CommandContext, transition: Transition, cib: Cib) -> Transition:
+    """Return the *transition* that was computed for *cib*, with its secrets masked."""
+    from pcsx.pe.output.masking import mask_transition
+
+    private = private_in(run, cib)
+    return mask_transition(transition, lambda name, value: masked(name, value, private))

@@ -46,14 +46,15 @@ def config(run: Run, words: list[str]) -> None:
     from pcsx.shell.agents.secrets import shown_cib
     from pcsx.shell.output.others import alert_lines, alert_objects
 
-    run.give(alert_objects(run.cib()))
+    cib = shown_cib(run)
+    run.give(alert_objects(cib))
     if run.output_format == "text":
-        run.print("\n".join(alert_lines(shown_cib(run))))
+        run.print("\n".join(alert_lines(cib)))
         return
     from pcsx.cib.objects.document import Document
     from pcsx.shell.output.exports import alerts_as
 
-    alerts = Document(run.cib()).alerts
+    alerts = Document(cib).alerts
     if run.output_format == "cmd":
         for alert in alerts:
             if alert.select is not None:

@@ -113,11 +113,12 @@ def _no_such_node(name: str) -> Failed:
 
 def _print_formatted(run: Run, words: list[str], form: str, verb: str) -> None:
     """Print the nodes as the JSON of pcs, or as the commands *verb* that set their values."""
+    from pcsx.shell.agents.secrets import shown_cib
     from pcsx.shell.output.nodes import attribute_commands, nodes_object
 
     if words and words[0] not in read.node_names(run.cib()):
         raise _no_such_node(words[0])
-    configured = Document(run.cib()).nodes
+    configured = Document(shown_cib(run)).nodes
     chosen = [node for node in configured if not words or node.uname == words[0]]
     value = nodes_object(chosen)
     run.give(value)

@@ -59,7 +59,8 @@ def config(run: Run, words: list[str]) -> None:
     """
     from pcsx.shell.agents.secrets import shown_cib
 
-    configured = properties.properties(shown_cib(run), datetime.now(UTC))
+    cib = shown_cib(run)
+    configured = properties.properties(cib, datetime.now(UTC))
     values = dict(configured)
     if run.flag("all") or run.flag("defaults") or words:
         defaults = {
@@ -75,7 +76,7 @@ def config(run: Run, words: list[str]) -> None:
     if run.option("output-format") == "json":
         from pcsx.shell.output.properties import properties_json
 
-        run.print(properties_json(run.cib()))
+        run.print(properties_json(cib))
         return
     if run.output_format == "cmd":
         from pcsx.shell.output.exports import properties_commands

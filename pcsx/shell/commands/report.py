@@ -132,7 +132,7 @@ def _configuration(run: Run) -> str:
     from pcsx.cib.editable import unseal
     from pcsx.shell.crm.printing import show
 
-    return show(unseal(run.cib()), masked=True, private=run.private)
+    return show(unseal(run.cib()), masked=True, private=run.private, brief=True)
 
 
 def _status(run: Run) -> str:

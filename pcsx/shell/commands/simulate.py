@@ -336,6 +336,7 @@ def _save_outputs(run: Run, options: dict[str, Any], result: ReplayResult) -> No
         _write(options["save_graph"], lambda: graph_xml(transition).encode(), 0o600)
         _write(options["save_dotfile"], lambda: _dot_graph(options, result))
         if (name := options["graph"]) is not None:
+            from pcsx.shell.agents.secrets import shown_transition
             from pcsx.shell.output.transition_graph import RENDERERS
 
             kind = name.rpartition(".")[2]
@@ -344,7 +345,8 @@ def _save_outputs(run: Run, options: dict[str, Any], result: ReplayResult) -> No
                     f"cannot write the graph to {name}; the extension must be one of "
                     f"{', '.join(RENDERERS)}"
                 )
-            _write(name, lambda: RENDERERS[kind](transition).encode())
+            shown = shown_transition(run, transition, result.modified or run.cib())
+            _write(name, lambda: RENDERERS[kind](shown).encode())
     if result.modified is not None:
         _write(options["save_input"], result.modified.to_bytes, 0o600)
         final = result.after or result.modified

@@ -11,6 +11,7 @@ from pcsx.pe.reasons import Reason
 from pcsx.pe.schedule import decide
 from pcsx.pe.transition import ActionKind, Transition
 from pcsx.replies import TransitionSummary
+from pcsx.shell.agents.secrets import shown_transition
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
@@ -155,7 +156,7 @@ def graph(run: Run, words: list[str]) -> None:
     if kind not in RENDERERS:
         raise Failed(f"unknown image format '{kind}'", f"Use one of: {', '.join(RENDERERS)}")
 
-    text = RENDERERS[kind](past.transition)
+    text = RENDERERS[kind](shown_transition(run, past.transition, past.cib))
     if len(words) == 1:
         run.print(text.rstrip("\n"))
         return

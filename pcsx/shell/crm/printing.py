@@ -92,18 +92,17 @@ def show(
 ) -> str:
     """Return *configuration* as text, or the elements that *wanted* accepts.
 
-    *masked* hides the values of secrets, including the parameters in *private*. *masked* and
-    *brief* also omit empty sets, and ids that nothing refers to: such text is for people and is not
-    read back.
+    *masked* hides the values of secrets, including the parameters in *private*. *brief* omits
+    empty sets, and ids that nothing refers to: such text is for people and is not read back.
     """
     pieces = list(_pieces(configuration))
     explicit = _explicit_ids(configuration, pieces)
-    if masked or brief:
+    if brief:
         referenced = _referenced_ids(configuration)
         explicit = {element for element in explicit if element.id in referenced}
     nodes = [node.get("uname") for node in _section(configuration, "nodes")]
     texts = [
-        _format(piece, explicit, nodes, masked=masked, private=private, brief=masked or brief)
+        _format(piece, explicit, nodes, masked=masked, private=private, brief=brief)
         for piece in pieces
         if wanted is None or wanted(piece.element)
     ]
@@ -204,8 +203,8 @@ def _format(
         text = _format_piece(piece, CrmFormatter(explicit), nodes)
         if not _round_trips(piece, text, nodes):
             raise Inexpressible
-        if brief:
-            formatter = CrmFormatter(explicit, masked=masked, private=private, brief=True)
+        if masked or brief:
+            formatter = CrmFormatter(explicit, masked=masked, private=private, brief=brief)
             text = _format_piece(piece, formatter, nodes)
     except Inexpressible:
         text = format_raw(_xml_element(piece))

@@ -89,19 +89,24 @@ class ConfigureLevel:
         return Finding.error("syntax", word, f"unknown command or definition {word!r}", hint=hint)
 
     def show(self, words: list[str]) -> None:
-        """Show the configuration, or parts of it: ID, type:KIND, tag:ID, related:ID, changed."""
+        """Show the configuration, or parts of it: ID, type:KIND, tag:ID, related:ID, changed.
+
+        Passwords are masked, unless you add --show-secrets.
+        """
+        masked = "--show-secrets" not in words
+        words = [word for word in words if word != "--show-secrets"]
+
         is_xml = bool(words) and words[0] == "xml"
         names = words[1:] if is_xml else words
         wanted = self.session.wanted(names) if names else None
         if is_xml:
             for xml in self._xml_texts(wanted):
-                self.run.print(self._without_secrets(xml) if sys.stdout.isatty() else xml)
+                self.run.print(self._without_secrets(xml) if masked else xml)
             return
 
-        as_crm = is_called("crm")  # like crm, hide generated ids and passwords
         wanted = wanted or self.session.without_check_helpers()
-        masked = as_crm or sys.stdout.isatty()
-        text = self.session.text(wanted, masked=masked, brief=as_crm).rstrip("\n")
+        brief = is_called("crm") or sys.stdout.isatty()  # like crm, hide generated ids
+        text = self.session.text(wanted, masked=masked, brief=brief).rstrip("\n")
         if text:
             self.run.print(text)
 
@@ -430,7 +435,7 @@ def _as_tokens(words: Sequence[str]) -> tuple[str, ...]:
 
 
 SUBCOMMANDS: Final[dict[str, tuple[Callable[[ConfigureLevel, list[str]], None], str, str, str]]] = {
-    "show": (ConfigureLevel.show, "[xml] [WHAT]...", "show type:primitive", ""),
+    "show": (ConfigureLevel.show, "[xml] [WHAT]... [--show-secrets]", "show type:primitive", ""),
     "edit": (ConfigureLevel.edit, "[NAME]...", "edit web", ""),
     "load": (ConfigureLevel.load, "[xml] [update|replace|push] FILE", "load update web.crm", ""),
     "save": (ConfigureLevel.save, "[xml] FILE [NAME]...", "save backup.crm", ""),

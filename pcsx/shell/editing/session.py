@@ -122,8 +122,8 @@ class Session:
     def difference(self) -> str:
         """Return the changes since the last commit, as lines with - and +."""
         private = private_names(self.run, self.base, self.document())
-        before = show(unseal(self.base), masked=True, private=private).splitlines()
-        after = self.text(masked=True).splitlines()
+        before = show(unseal(self.base), masked=True, private=private, brief=True).splitlines()
+        after = self.text(masked=True, brief=True).splitlines()
         import difflib  # slow to load and rarely needed
 
         lines = difflib.unified_diff(before, after, "committed", "changed", lineterm="")

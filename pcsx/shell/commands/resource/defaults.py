@@ -24,6 +24,7 @@ SHOW_OPTIONS: Final = {
     "full": "Also show ids.",
     "no-expire-check": "Do not check whether rules have expired.",
     "output-format": "The output format: text, cmd or json.",
+    "show-secrets": "Show passwords in clear text.",
 }
 
 

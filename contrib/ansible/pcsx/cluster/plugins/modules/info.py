@@ -19,11 +19,16 @@ options:
   gather:
     description:
       - The facts to return in addition to the managed host's cluster membership.
-      - V(config) contains the passwords of fence devices. Use C(no_log) with it.
     type: list
     elements: str
     choices: [status, config, fencing, history]
     default: [status]
+  show_secrets:
+    description:
+      - Return V(config) with its passwords, as a backup needs. Use C(no_log) with it.
+    type: bool
+    default: false
+    version_added: 0.8.0
 extends_documentation_fragment:
   - pcsx.cluster.common
 attributes:
@@ -82,7 +87,7 @@ problems:
   type: list
   elements: dict
 config:
-  description: The configuration in crm syntax.
+  description: The configuration in crm syntax. Passwords are masked without O(show_secrets).
   returned: with V(config)
   type: str
 fencing:
@@ -111,6 +116,7 @@ def main() -> None:
                 "choices": ["status", "config", "fencing", "history"],
                 "default": ["status"],
             },
+            "show_secrets": {"type": "bool", "default": False, "no_log": False},
             **COMMON,
         },
         supports_check_mode=True,
@@ -122,7 +128,8 @@ def main() -> None:
         if "status" in gather:
             facts.update(read_status(pcsx))
         if "config" in gather:
-            response = pcsx.call("config", "save", "-")
+            is_export = module.params["show_secrets"]
+            response = pcsx.call(*(("config", "save", "-") if is_export else ("configure", "show")))
             pcsx.data(response)
             facts["config"] = response.get("text", "")
         if "fencing" in gather:
