@@ -226,7 +226,7 @@ class Checker:
         for other, sibling in self._threads.items():
             if other.service is not None and other.service.resource == service.resource:
                 sibling.is_wanted = False
-        reason = f"{task.check.label[:200]}: {thread.verdict.reason}"
+        reason = f"{task.check.public_label[:200]}: {thread.verdict.reason}"
         workers = self._find_workers(service)
         with contextlib.suppress(Failed):  # the resource has stopped in the meantime
             self._client.call(FailResource(service.resource, self._node, reason))

@@ -9,8 +9,9 @@ pass through this module.
 from __future__ import annotations
 
 import re
+import shlex
 from collections.abc import Collection, Iterable, Iterator
-from itertools import pairwise, repeat
+from itertools import dropwhile, pairwise, repeat, takewhile
 from typing import Any, Final
 
 from pcsx.text.command_secrets import spans_in_line, spans_in_words
@@ -232,3 +233,31 @@ def without_values(text: bytes, hidden: Iterable[str]) -> bytes:
         if len(value) >= _MIN_HIDDEN_LENGTH:
             text = text.replace(value.encode(errors="replace"), HIDDEN.encode())
     return text
+
+
+_OUTLINE_WORDS_MAX: Final = 4
+"""The words after the program that name a subcommand and its objects."""
+
+
+def outline_of(command: str) -> str:
+    """Return what a recorded *command* did, and to which object, without any value."""
+    try:
+        program, *words = shlex.split(command) or [""]
+    except ValueError:  # it was cut off within quotes
+        program, *words = command.split("'")[0].split() or [""]
+
+    # The global options of the shell come before the subcommand. Those of a tool take values.
+    if program == "pcsx":
+        words = list(dropwhile(lambda word: word.startswith("--"), words))
+
+    shown = [program]
+    for word in words[:_OUTLINE_WORDS_MAX]:
+        follows_name = shown[-2:-1] == ["set"]
+        if follows_name or not re.fullmatch(r"\w[\w.-]*", word):
+            break
+        shown.append(word)
+
+    rest = words[len(shown) - 1 :]
+    for word in takewhile(lambda word: re.match(r"\w[\w.-]*=", word), rest):
+        shown.append(f"{word.partition('=')[0]}=…")
+    return " ".join(shown if len(shown) > len(words) else [*shown, "…"])

@@ -265,3 +265,16 @@ def test_tcp_check_of_a_udp_port_says_so():
         server.bind(("127.0.0.1", 0))
         port = server.getsockname()[1]
         assert f"port={port}/udp" in tried(f"tcp://127.0.0.1:{port} timeout=60s")
+
+
+@pytest.mark.parametrize(
+    ("text", "label"),
+    [
+        ("-- /usr/bin/7z t -psecret", "/usr/bin/7z"),
+        ("-- 'sqlcmd -P secret'", "sqlcmd"),
+        ("-- 'X=secret run'", "the command"),
+        ("tcp://127.0.0.1:80", "tcp://127.0.0.1:80"),
+    ],
+)
+def test_failure_that_all_users_read_names_only_the_program(text: str, label: str):
+    assert parse(text).public_label == label

@@ -11,6 +11,7 @@ from pcsx.agents.metadata import AgentDescription, Parameter
 from pcsx.text.redact import (
     HIDDEN,
     masked,
+    outline_of,
     redacted,
     redacted_command,
     redacted_words,
@@ -266,3 +267,23 @@ def test_long_url_password_is_hidden():
 def test_refused_command_is_logged_without_its_values(command: str):
     logged = without_arguments(command)
     assert "hunter2" not in logged and logged.split()[:4] == command.split()[:4]
+
+
+@pytest.mark.parametrize(
+    ("command", "outline"),
+    [
+        ("pcsx resource move web n2", "pcsx resource move web n2"),
+        (
+            "pcsx --force recipe app dump 'command=zip -P x' a=b",
+            "pcsx recipe app dump command=… a=…",
+        ),
+        ("pcsx resource check add web -- zip x", "pcsx resource check add web …"),
+        ("pcsx configure set dump.command x", "pcsx configure set dump.command …"),
+        ("pcsx configure 'primitive a b params c=x'", "pcsx configure …"),
+        ("pcsx resource update a 'command=zip x", "pcsx resource update a"),
+        ("crm_resource --resource a --parameter-value x", "crm_resource …"),
+        ("", ""),
+    ],
+)
+def test_outline_of_a_command_has_no_value(command: str, outline: str):
+    assert outline_of(command) == outline

@@ -99,6 +99,14 @@ class Check:
         return shlex.join(redacted_words(self.command)) or masked("", self.target)
 
     @property
+    def public_label(self) -> str:
+        """Return the target, or a command's program alone, for every user who reads the status."""
+        if not self.command:
+            return self.label
+        program = re.match(r"[\w./+-]+(?!\S)", self.command[0])
+        return program[0] if program else "the command"
+
+    @property
     def attribute(self) -> str:
         """Return the node attribute with the result of this network check."""
         return RESULT_PREFIX + re.sub(r"[^\w.]", "-", self.text, flags=re.ASCII)

@@ -7,7 +7,7 @@ permission, access is denied. ACLs apply only with `enable-acl`, and never to ro
 daemon on a cluster node.
 
 Changing a health check or a similar privileged setting also requires write access to its whole
-resource (`controls.py`).
+resource (`controls.py`). A secret can be read only by a subject who may change it (`secrets.py`).
 
 A remote node or container has the roles assigned to its name, plus its `AgentRights` unless a role
 denies them. Containers are restricted even without `enable-acl`, and so is the exporter's account,
@@ -17,7 +17,7 @@ which can read everything except secrets.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from enum import IntEnum
 from typing import Final
 
@@ -27,8 +27,9 @@ from pcsx.cib.changes.patch import Key
 from pcsx.cib.document import Cib
 from pcsx.cib.properties.cluster_options import cluster_options
 from pcsx.cib.security.agent_rights import COMMAND_LINE, AgentRights
-from pcsx.cib.security.controls import Controls
+from pcsx.cib.security.controls import OWN_PREFIX, Controls
 from pcsx.cib.security.observed import hide_parameters
+from pcsx.cib.security.secrets import withhold_secrets
 from pcsx.cib.security.subject import Subject
 from pcsx.cib.security.xpaths import BadXPath, select
 from pcsx.cib.validation.acl_checks import xpath_fault
@@ -123,6 +124,24 @@ class Rights:
     def _may_write_element(self, element: etree._Element) -> bool:
         return self._is_allowed(element, _WRITES, lambda agents: agents.may_write(element))
 
+    def may_read_secret(self, element: etree._Element) -> bool:
+        """Return whether the subject may see the secrets in the readable *element*."""
+        if self._is_record(element) or self.may_write(element):
+            return True
+        if self._node is None:
+            return False
+
+        # The agents of a node's own resources receive their parameters anyway.
+        is_user_allowed = self._user is None or self._user.mode_of(element) is Mode.WRITE
+        return is_user_allowed and self._node[1].is_own_setting(element)
+
+    def _is_record(self, element: etree._Element) -> bool:
+        """Return whether *element* is the state of a resource, whose id may merely look secret."""
+        if next(element.iterancestors("crm_config", "nodes"), None) is None:
+            return False
+        name = element.get("name", "")
+        return name.startswith(OWN_PREFIX) or bool(self._controls.owner_of(name))
+
     def may_set(self, element: etree._Element, node: str, name: str) -> bool:
         """Return whether the subject may set the transient attribute *name* of *node*.
 
@@ -214,6 +233,13 @@ def can(cib: Cib, subject: Subject, xpath: str, mode: Mode) -> bool:
     return bool(elements) and all(map(is_allowed, elements))
 
 
+def may_write_everything(cib: Cib, subject: Subject) -> bool:
+    """Return whether *subject* may change every element of *cib*, so that nothing is withheld."""
+    if not is_limited(cib, subject):
+        return True
+    return all(map(Rights(cib, subject).may_write, cib.tree.iter(etree.Element)))
+
+
 def permissions_by_element(
     cib: Cib, subject: Subject, xpath: str
 ) -> list[tuple[str, tuple[str, ...]]]:
@@ -226,31 +252,60 @@ def permissions_by_element(
     ]
 
 
-def readable(cib: Cib, subject: Subject) -> Cib:
+def readable(cib: Cib, subject: Subject, private: Collection[str] = ()) -> Cib:
     """Return the part of *cib* that *subject* may read. Raise `NotAuthorised` if it is empty.
 
-    Ancestors of readable elements remain, with only their tag and id.
+    Ancestors of readable elements remain, with only their tag and id. *private* has the names of
+    the parameters that agents declare secret.
     """
     if not is_limited(cib, subject):
         return cib
     if subject.is_observer and subject.node is None:
         return cib.edited(_hide_from_observer)
-    visible = _readable_part(cib.tree, Rights(cib, subject))
+
+    rights = Rights(cib, subject)
+    originals: dict[etree._Element, etree._Element] = {}
+    visible = _readable_part(cib.tree, rights, originals)
     if visible is None:
         raise NotAuthorised(subject.name, "read the configuration")
     for name in ("validate-with", "admin_epoch", "epoch", "num_updates"):
         if (value := cib.tree.get(name)) is not None:
             visible.set(name, value)
+
+    withhold_from_cib(visible, private, lambda copy: rights.may_read_secret(originals[copy]))
     if subject.is_observer:
         _hide_from_observer(visible)
     elif subject.node is not None or _count_parameters(visible) < _count_parameters(cib.tree):
-        _hide_digests(visible)
+        hide_digests(visible)
     return Cib(visible)
+
+
+def withhold_from_cib(
+    tree: etree._Element, private: Collection[str], may_read: Callable[[etree._Element], bool]
+) -> None:
+    """Withhold in place the secrets that *may_read* rejects, and the digests made from them."""
+    affected: set[str] = set()
+    for section in tree.iterfind("configuration/*"):
+        for element in withhold_secrets(section, private, may_read):
+            if section.tag in ("alerts", "crm_config", "nodes"):
+                continue
+            primitive = next(element.iterancestors("primitive"), None)
+            affected.add("" if primitive is None else primitive.get("id", ""))
+
+    # Any resource may inherit a value from outside a primitive, or refer to one by its id.
+    if "" in affected or (affected and tree.find("configuration//*[@id-ref]") is not None):
+        hide_digests(tree)
+        return
+
+    # The other digests stay, so that the preview of a change still shows its restarts.
+    for history in tree.iter("lrm_resource"):
+        if history.get("id", "").partition(":")[0] in affected:
+            hide_digests(history)
 
 
 def _hide_from_observer(tree: etree._Element) -> None:
     hide_parameters(tree)
-    _hide_digests(tree)
+    hide_digests(tree)
 
 
 def path_of(element: etree._Element) -> str:
@@ -326,8 +381,12 @@ def _owning_element(item: object) -> etree._Element | None:
     return owner if isinstance(owner, etree._Element) else None
 
 
-def _readable_part(element: etree._Element, rights: Rights) -> etree._Element | None:
-    children = [part for child in element if (part := _readable_part(child, rights)) is not None]
+def _readable_part(
+    element: etree._Element, rights: Rights, originals: dict[etree._Element, etree._Element]
+) -> etree._Element | None:
+    """Return a copy of what is readable of *element*. *originals* gets the source of each copy."""
+    parts = (_readable_part(child, rights, originals) for child in element)
+    children = [part for part in parts if part is not None]
     if rights.may_read(element):
         attributes = rights.attributes_of(element)
     elif children:
@@ -336,6 +395,7 @@ def _readable_part(element: etree._Element, rights: Rights) -> etree._Element | 
         return None
     visible = etree.Element(element.tag, attributes)
     visible.extend(children)
+    originals[visible] = element
     return visible
 
 
@@ -344,7 +404,7 @@ def _count_parameters(tree: etree._Element) -> int:
     return sum(1 for section in sections if section is not None for _ in section.iter("nvpair"))
 
 
-def _hide_digests(tree: etree._Element) -> None:
+def hide_digests(tree: etree._Element) -> None:
     """Hide the digests of parameters, which could be used to verify a guessed password.
 
     They would also differ from the digests of the visible parameters, so that the resources would

@@ -60,6 +60,11 @@ class AgentRights:
             ancestor.tag == "primitive" and ancestor.get("id") in self.own for ancestor in path
         )
 
+    def is_own_setting(self, element: etree._Element) -> bool:
+        """Return whether *element* belongs to one of the node's own resources."""
+        resource = next(element.iterancestors(*RESOURCES), None)
+        return resource is not None and resource.get("id") in self.own
+
     def may_write(self, element: etree._Element) -> bool:
         """Return whether agents may create, change and delete *element*."""
         path = _path_to(element)
@@ -80,6 +85,13 @@ class AgentRights:
 
         owner = path[-3]
         set_tag = path[-2].tag
+
+        # Whoever may change a secret may also read it, and agents need none of the cluster's.
+        is_foreign = section != "resources" and owner.get("uname") != self._node.name
+        is_record = self._controls.owner_of(name) in self.own
+        if is_foreign and not is_record and secrets_in(name, element.get("value", "")):
+            return False
+
         match section:
             case "crm_config":
                 return self._may_set_property(path[-2].get("id", ""), name)

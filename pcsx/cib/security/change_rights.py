@@ -19,6 +19,7 @@ from pcsx.cib.document import Cib
 from pcsx.cib.security.access import Rights, is_limited, path_of, step
 from pcsx.cib.security.subject import Subject
 from pcsx.errors import NotAuthorised
+from pcsx.text.redact import secrets_in
 
 
 def require_places(cib: Cib, patch: Patch, subject: Subject) -> None:
@@ -84,7 +85,8 @@ def _forbidden_before(edit: Edit, element: etree._Element, rights: Rights) -> It
 
     for entry in edit.insertions:
         existing = children.get(entry.key) if entry.xml is not None else None
-        if existing is not None and not all(map(rights.may_read, existing.iter(etree.Element))):
+        # Otherwise the absence of a conflict would confirm a guessed password.
+        if existing is not None and not _may_read_subtree(existing, rights):
             yield f"{path}/{step(entry.key)}"
 
     for child in edit.inside:
@@ -112,6 +114,15 @@ def _changes_itself(edit: Edit, element: etree._Element) -> bool:
     ignored = BOOKKEEPING if element.getparent() is None else ()
     is_moved = any(entry.xml is None for entry in (*edit.deletions, *edit.insertions))
     return is_moved or any(attribute.name not in ignored for attribute in edit.attributes)
+
+
+def _may_read_subtree(element: etree._Element, rights: Rights) -> bool:
+    """Return whether *element* may be read with all its content, including its secrets."""
+    for part in element.iter(etree.Element):
+        has_secret = secrets_in(part.get("name", ""), part.get("value", ""))
+        if not rights.may_read(part) or (has_secret and not rights.may_read_secret(part)):
+            return False
+    return True
 
 
 def _may_write_subtree(element: etree._Element, rights: Rights) -> bool:

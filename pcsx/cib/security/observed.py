@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from lxml import etree
 
-from pcsx.cib.security.secrets import put_stars
+from pcsx.cib.security.secrets import put_stars, withhold_secrets
 
 
 def hide_parameters(root: etree._Element) -> None:
-    """Mask all secrets and all agent parameters in place, since any parameter may be private."""
+    """Mask all secrets, commands and agent parameters in place; any parameter may be private."""
     for section in root.iterfind("configuration/*"):
         if section.tag != "nodes":
             for element in section.iterfind(".//instance_attributes/nvpair"):
@@ -16,6 +16,9 @@ def hide_parameters(root: etree._Element) -> None:
                     element.set("value", "********")
         for element in section.iter("recipient"):
             element.set("value", "********")
-        put_stars(section)
+        for engine in section.iter("docker", "podman", "rkt"):
+            if engine.get("options"):
+                engine.set("options", "********")
+        withhold_secrets(section, (), may_read=lambda _: False)
     for section in root.iterfind("status/node_state/transient_attributes"):
         put_stars(section)

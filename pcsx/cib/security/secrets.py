@@ -2,26 +2,33 @@
 
 `redact.py` defines what is secret. The argument *private* lists the parameters that agents declare
 private.
+
+A display *masks* the secrets that it recognizes. From someone who may not change a value, they are
+*withheld*, and so is a whole command, because no list of programs and their options is complete.
 """
 
 from __future__ import annotations
 
 import re
 from collections.abc import Callable, Collection, Iterator
+from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
 from lxml import etree
 
 from pcsx.cib.document import Cib
 from pcsx.cib.elements import RESOURCES
+from pcsx.cib.resources import health_checks
 from pcsx.errors import Finding, Refused
-from pcsx.text.redact import masked, secrets_in, unmasked
+from pcsx.text.redact import HIDDEN, masked, secrets_in, unmasked
 
 _STARS: Final = re.compile(r"\*{6,8}")
 """The stars that crmsh and pcsx print in place of a secret."""
 _OWNERS: Final = (*RESOURCES, "template", "alert", "node")
 _TEXTS: Final = ("value", "options", "run-command", "path", "description")
 """XML attributes with free text, which may hold a secret."""
+_COMMAND_NAME: Final = r"(^|[_-])(command|cmd|cmdline)([_-]options)?$|^run_opts$"
+"""Names of parameters whose value is a command line, or a part of one."""
 _INCIDENTAL: Final = ("id", "score")
 """Attributes in the rule of a set that do not change its meaning."""
 
@@ -110,6 +117,41 @@ def put_stars(
         value.element.set(value.attribute, shown(masked(value.name, value.text, private)))
 
 
+def without_command(name: str, value: str) -> str:
+    """Return the *value* of the setting *name*, with stars in place of a command in it."""
+    if re.search(_COMMAND_NAME, name):
+        return value and HIDDEN
+    if not name.startswith(health_checks.PREFIX):
+        return value
+
+    try:
+        check = health_checks.parse(value)
+    except Refused:
+        return HIDDEN
+    return replace(check, command=(HIDDEN,)).text if check.command else value
+
+
+def withheld(name: str, value: str, private: Collection[str] = ()) -> str:
+    """Return the *value* of the setting *name*, for someone who may not change it."""
+    return masked(name, without_command(name, value), private)
+
+
+def withhold_secrets(
+    part: etree._Element, private: Collection[str], may_read: Callable[[etree._Element], bool]
+) -> list[etree._Element]:
+    """Withhold the secrets in and below *part*, except in the elements that *may_read* accepts.
+
+    Return the elements that were changed.
+    """
+    changed = []
+    for value in _text_values(part):
+        text = withheld(value.name, value.text, private)
+        if text != value.text and not may_read(value.element):
+            value.element.set(value.attribute, text)
+            changed.append(value.element)
+    return changed
+
+
 def xml_with_stars(xml: str, private: Collection[str] = ()) -> str:
     """Return *xml*, a CIB or a part of one as pcsx wrote it, with stars in place of its secrets."""
     root = etree.fromstring(xml.encode(), etree.XMLParser(huge_tree=True))
@@ -146,14 +188,20 @@ def with_secrets(new: Cib, old: Cib, private: Collection[str] = ()) -> Cib:
         findings = []
         filled = []
         for value in _masked_values(root):
-            if not any(map(_STARS.fullmatch, secrets_in(value.name, value.text, private))):
+            is_command = _is_withheld_command(value)
+            secrets = secrets_in(value.name, value.text, private)
+            if not (is_command or any(map(_STARS.fullmatch, secrets))):
                 continue
+
             previous_text = _find_previous_text(value, before.get(value.key, []), after[value.key])
-            text = (
-                None
-                if previous_text is None
-                else unmasked(value.name, value.text, previous_text, private)
-            )
+            if previous_text is None:
+                text = None
+            elif is_command:
+                is_same = without_command(value.name, previous_text) == value.text
+                text = previous_text if is_same else None
+            else:
+                text = unmasked(value.name, value.text, previous_text, private)
+
             if text is None:
                 findings.append(_masked_value_error(value))
             else:
@@ -165,6 +213,12 @@ def with_secrets(new: Cib, old: Cib, private: Collection[str] = ()) -> Cib:
             value.element.set(value.attribute, text)
 
     return new.edited(change)
+
+
+def _is_withheld_command(value: _Value) -> bool:
+    if value.name.startswith(health_checks.PREFIX):
+        return value.text.endswith(f"-- '{HIDDEN}'")
+    return value.text == HIDDEN and re.search(_COMMAND_NAME, value.name) is not None
 
 
 def _values_by_key(root: etree._Element) -> dict[tuple[str, ...], list[_Value]]:

@@ -7,7 +7,6 @@ restart.
 
 from __future__ import annotations
 
-import base64
 import json
 import zlib
 from collections.abc import Iterable
@@ -50,10 +49,6 @@ class Decision:
     def transition_bytes(self) -> bytes:
         """Return the transition as bytes, empty if the scheduler failed."""
         return zlib.decompress(self.transition) if self.transition else b""
-
-    def transition_base64(self) -> str:
-        """Return the transition in base64, for a JSON reply."""
-        return base64.b64encode(self.transition_bytes()).decode()
 
     def head(self) -> bytes:
         """Return the header of the stored record: all fields but the CIB and the transition."""

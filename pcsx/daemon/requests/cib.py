@@ -12,8 +12,9 @@ from collections.abc import Mapping
 from functools import partial
 
 from pcsx.cib import Cib, Version
+from pcsx.cib.changes.past_secrets import PastSecrets
 from pcsx.cib.changes.replica import Change, ChangeCommitted, Proposal
-from pcsx.cib.security.access import is_limited
+from pcsx.cib.security.access import is_limited, may_write_everything
 from pcsx.cib.security.change_rights import require_patch
 from pcsx.cib.security.subject import Subject
 from pcsx.daemon.border import reading_input
@@ -24,7 +25,7 @@ from pcsx.daemon.member.idle_waiters import IdleWaiter
 from pcsx.daemon.member.member import Member
 from pcsx.daemon.readiness.readiness_facts import readiness_facts
 from pcsx.daemon.requests.checked_change import when_checked
-from pcsx.daemon.requests.context import RequestContext, reporting
+from pcsx.daemon.requests.context import RequestContext
 from pcsx.daemon.requests.newest import unchanged, when_newest
 from pcsx.daemon.requests.trial_plan import after_trial, must_try
 from pcsx.daemon.rights import WRITE, require_right
@@ -375,12 +376,24 @@ def renew(context: RequestContext, request: RenewLease, now: Now) -> list[Effect
     return [*member.forwards.to_leader.ask(forwarded, now), *context.ok({})]
 
 
-@reporting
-def changes(context: RequestContext, _request: Changes, _now: Now) -> ChangesReply:
-    """Return the recorded changes, the oldest first, and the unconfirmed ones."""
+def changes(context: RequestContext, _request: Changes, _now: Now) -> list[Effect]:
+    """Reply with the recorded changes, the oldest first, and the unconfirmed ones."""
+    read = partial(_list_changes, context)
+    if not is_limited(context.member.ledger.replica.cib, context.subject):
+        return context.report(read)
+    # Filtering thousands of patches would hold up the event loop.
+    return context.in_child(read, lambda reply, _: context.ok(reply))
+
+
+def _list_changes(context: RequestContext) -> ChangesReply:
     ledger = context.member.ledger
-    records = reversed(ledger.history.newest())
-    texts = [record.change.to_bytes().decode() for record in records]
+    present = ledger.replica.cib
+    recorded = [record.change for record in reversed(ledger.history.newest())]
+    if not may_write_everything(present, context.subject):
+        past = PastSecrets(present, context.subject, context.private_parameters)
+        recorded = past.withhold_from_changes(recorded)
+
+    texts = [change.to_bytes().decode() for change in recorded]
     waiting = sorted(name for name in ledger.trials if not is_temporary(ledger, name))
     trials = {name: ledger.trials[name] for name in waiting}
     return {"changes": texts, "trials": trials, "temporary": temporary_changes(ledger)}

@@ -6,6 +6,7 @@ stopped are not in the ring, but their daemons still run, and are contacted over
 
 from __future__ import annotations
 
+import base64
 import json
 from collections.abc import Callable, Mapping
 from dataclasses import asdict
@@ -15,7 +16,9 @@ from typing import Any, Final
 from pcsx.agents.outcome import REASON_MAX
 from pcsx.agents.types import Invocation
 from pcsx.cib import Cib
-from pcsx.cib.security.access import readable
+from pcsx.cib.changes.past_secrets import PastSecrets
+from pcsx.cib.security.access import may_write_everything, readable
+from pcsx.cib.security.secrets import withheld
 from pcsx.cib.state.history_names import histories_of
 from pcsx.common.history_model import DiaryReply
 from pcsx.daemon.border import reading_input
@@ -34,6 +37,8 @@ from pcsx.daemon.requests.reading import node_named
 from pcsx.daemon.state import messages
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.errors import Failed, Finding, NoCluster, NotAuthorised, PcsxError, Refused
+from pcsx.pe.output.masking import mask_transition
+from pcsx.pe.transition import Transition
 from pcsx.protocol import (
     Accept,
     AcceptAnswer,
@@ -54,6 +59,7 @@ from pcsx.replies import TransitionSummary
 from pcsx.ring.config import RingNode
 from pcsx.ring.transport.frames import ReachReason
 from pcsx.text.plain_text import one_line
+from pcsx.text.redact import HIDDEN
 from pcsx.values import Now
 
 SERVICE: Final = "pcsx.service"
@@ -429,7 +435,8 @@ def transitions(context: RequestContext, request: Transitions, now: Now) -> list
 
     for decision in member.decisions.kept:
         if decision.number == request.number:
-            return context.report(partial(_decision_json, context, decision))
+            read = partial(_decision_json, context, decision)
+            return context.with_rights(read, lambda reply, _: context.ok(reply), now)
     if dc:
         return list(member.forwards.send(dc, payload, caller, context.answer, now))
     raise Failed(
@@ -453,17 +460,40 @@ def _decision_rows(member: Member) -> list[TransitionSummary]:
     ]
 
 
+def _readable_decision(context: RequestContext, decision: Decision) -> tuple[str, bytes]:
+    """Return the input and the transition of *decision*, as the user may see them."""
+    subject = context.subject
+    present = context.member.ledger.replica.cib
+    transition = decision.transition_bytes()
+    if may_write_everything(present, subject):
+        return decision.document(), transition
+
+    private = set(context.private_parameters)
+    past = Cib.from_bytes(decision.document().encode())
+    if subject.is_observer:
+        past = readable(past, subject)
+    else:
+        past = PastSecrets(present, subject, private).withhold_from_version(past)
+
+    # The actions carry the same parameters as the configuration.
+    private |= {
+        pair.get("name", "") for pair in past.tree.iterfind(f".//nvpair[@value='{HIDDEN}']")
+    }
+    if transition:
+        mask = partial(withheld, private=private)
+        transition = mask_transition(Transition.from_bytes(transition), mask).to_bytes()
+    return past.to_bytes().decode(), transition
+
+
 def _decision_json(context: RequestContext, decision: Decision) -> dict[str, object]:
-    document = decision.document()
-    if context.subject.is_observer:
-        document = readable(Cib.from_bytes(document.encode()), context.subject).to_bytes().decode()
+    document, transition = _readable_decision(context, decision)
     result: dict[str, object] = {
         "number": decision.number,
         "node": str(context.member.cluster_state.name),
         "wall": decision.wall.isoformat(),
         "outcome": decision.outcome or "running",
         "cib": document,
-        "transition": decision.transition_base64(),
+        "transition": base64.b64encode(transition).decode(),
     }
     if context.was_forwarded and len(json.dumps(result)) > _FORWARDED_MAX:
         raise Failed(

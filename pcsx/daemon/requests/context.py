@@ -110,6 +110,12 @@ class RequestContext:
             raise NoCluster(reason, advice)
         return member
 
+    @property
+    def private_parameters(self) -> frozenset[str]:
+        """Return the parameters that the agents of this cluster declare private."""
+        agents = self.life_cycle.metadata.values()
+        return frozenset(name for agent in agents for name in agent.secrets)
+
     def followed_by(self, request: Request, answer: ReplyCallback) -> RequestContext:
         """Return the context of a follow-up *request*, for the same user."""
         return RequestContext(
@@ -211,7 +217,9 @@ class RequestContext:
         self, document: Callable[[], Cib], callback: Callable[[Cib, Now], list[Effect]], now: Now
     ) -> list[Effect]:
         """Pass the part of *document* that the user may read to *callback*, or fail if none."""
-        return self.with_rights(lambda: readable(document(), self.subject), callback, now)
+        return self.with_rights(
+            lambda: readable(document(), self.subject, self.private_parameters), callback, now
+        )
 
     def on_node(self, name: str, serve: Callable[[Member], list[Effect]], now: Now) -> list[Effect]:
         """Call *serve* if *name* is this node or empty; else forward the request to that node.

@@ -320,7 +320,8 @@ class RequestDispatch:
                 state = member.cluster_state
                 subject = context.subject
                 if may_be_safeguard(request, state.ledger.replica.cib, subject):
-                    check = partial(as_safeguard, request, state, subject, now.wall)
+                    private = context.private_parameters
+                    check = partial(as_safeguard, request, state, subject, now.wall, private)
                     return context.in_child(check, on_checked)
             return context.fail(error)
 

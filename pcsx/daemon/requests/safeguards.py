@@ -37,11 +37,11 @@ def may_be_safeguard(request: Request, cib: Cib, subject: Subject) -> bool:
 
 
 def as_safeguard(
-    request: Request, state: ClusterState, subject: Subject, wall: datetime
+    request: Request, state: ClusterState, subject: Subject, wall: datetime, private: frozenset[str]
 ) -> Request | None:
     """Return what to serve for *request*, or None if it is no safeguard. Run this in a child."""
     cib = state.ledger.replica.cib
-    visible = readable(state.document(), subject)
+    visible = readable(state.document(), subject, private)
     visible_ids = set(read.resource_ids(visible))
 
     match request:

@@ -23,7 +23,7 @@ from pcsx.cib.properties.attributes import (
 )
 from pcsx.cib.security.access import Mode, Rights, can, has_roles, is_limited, readable
 from pcsx.cib.security.agent_rights import AgentRights
-from pcsx.cib.security.subject import Subject
+from pcsx.cib.security.subject import AskingNode, Subject
 from pcsx.cib.state.status import placed
 from pcsx.cib.state.transient import PRIVATE, Delay, Update
 from pcsx.common.lean import dataclass
@@ -44,18 +44,19 @@ class ReadableParts:
 
     def __init__(self) -> None:
         self._unfiltered: Cib | None = None
-        self._parts: dict[Subject, Cib] = {}
+        self._parts: dict[tuple[AskingNode, frozenset[str]], Cib] = {}
 
-    def of(self, cib: Cib, subject: Subject) -> Cib:
+    def of(self, cib: Cib, subject: Subject, private: frozenset[str]) -> Cib:
         """Return the part of *cib* that *subject* may read, given that it has only agent rights."""
         assert subject.node is not None
-        # Without roles, the part depends only on the node's resources.
-        key = Subject("root", node=replace(subject.node, name=""))
+        # Without roles, all replicas of a bundle see the same part.
+        node = replace(subject.node, name="") if subject.is_container else subject.node
+        key = (node, private)
         if cib is not self._unfiltered or len(self._parts) >= _PARTS_MAX:
             self._unfiltered = cib
             self._parts = {}
         if key not in self._parts:
-            self._parts[key] = readable(cib, subject)
+            self._parts[key] = readable(cib, subject, private)
         return self._parts[key]
 
 
@@ -68,14 +69,16 @@ class RoleView:
     has_whole_status: bool
 
 
-def role_view(facts: ToolFacts, tool: str, subject: Subject) -> RoleView | None:
+def role_view(
+    facts: ToolFacts, tool: str, subject: Subject, private: frozenset[str]
+) -> RoleView | None:
     """Return the view of *subject*; None if no role applies. Raise `NotAuthorised` if empty."""
     if not _is_filtered(facts, tool, subject) or _is_only_agent(facts.cib, subject):
         return None
     unfiltered = facts.document()
-    document = readable(unfiltered, subject)
+    document = readable(unfiltered, subject, private)
     try:
-        cib = readable(facts.cib, subject)
+        cib = readable(facts.cib, subject, private)
     except NotAuthorised:  # a role may show only the status section
         cib = document
     return RoleView(
@@ -88,7 +91,13 @@ def _is_filtered(facts: ToolFacts, tool: str, subject: Subject) -> bool:
 
 
 def visible(
-    facts: ToolFacts, tool: str, subject: Subject, parts: ReadableParts, view: RoleView | None
+    facts: ToolFacts,
+    tool: str,
+    subject: Subject,
+    private: frozenset[str],
+    *,
+    parts: ReadableParts,
+    view: RoleView | None,
 ) -> ToolFacts:
     """Return the *facts* that *subject* may read with *tool*. *view* is from `role_view`."""
     if not _is_filtered(facts, tool, subject):
@@ -97,8 +106,8 @@ def visible(
         assert subject.node is not None
         return replace(
             facts,
-            cib=parts.of(facts.cib, subject),
-            document=cache(lambda: readable(facts.document(), subject)),
+            cib=parts.of(facts.cib, subject, private),
+            document=cache(lambda: readable(facts.document(), subject, private)),
             # A container sees no fencings: `tuple` is a function that returns none.
             fencings=tuple if subject.node.is_container else facts.fencings,
         )

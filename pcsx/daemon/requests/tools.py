@@ -72,7 +72,7 @@ def tool(context: RequestContext, request: Tool, now: Now, *, reruns: int = 0) -
     unfiltered = replace(facts_of(context.member), wall=now.wall)
     if context.origin:  # on a remote node, the tools must report that node as the local one
         unfiltered = replace(unfiltered, me=context.origin)
-    view = partial(role_view, unfiltered, request.tool, context.subject)
+    view = partial(role_view, unfiltered, request.tool, context.subject, context.private_parameters)
     return context.with_rights(view, partial(_run, context, request, unfiltered, reruns), now)
 
 
@@ -84,7 +84,14 @@ def _run(
     view: RoleView | None,
     now: Now,
 ) -> list[Effect]:
-    facts = visible(unfiltered, request.tool, context.subject, context.node.readable_parts, view)
+    facts = visible(
+        unfiltered,
+        request.tool,
+        context.subject,
+        context.private_parameters,
+        parts=context.node.readable_parts,
+        view=view,
+    )
 
     def call(*, in_child: bool) -> ToolResult:
         if request.tool not in _PROGRAMS:
@@ -94,7 +101,7 @@ def _run(
         if result.cib is None:
             return result
         # The user's input may contain masked secrets, which must keep their stored values.
-        return replace(result, cib=with_secrets(result.cib, facts.cib, _secret_parameters(context)))
+        return replace(result, cib=with_secrets(result.cib, facts.cib, context.private_parameters))
 
     on_result = partial(
         _authorize_and_apply, context, request, unfiltered, facts.cib, reruns=reruns
@@ -303,17 +310,12 @@ def _commit(
         base_digest=base.digest,
         patch=patch,
         command=command_line(
-            redacted_words((request.tool, *request.words), _secret_parameters(context))
+            redacted_words((request.tool, *request.words), context.private_parameters)
         ),
         client=f"{author}{member.me}-{member.boot.counter}-{member.next_change_number()}",
         seq=1,
     )
     return commit(context.followed_by(commit_request, answer), commit_request, now)
-
-
-def _secret_parameters(context: RequestContext) -> set[str]:
-    """Return the parameters that the agents of this cluster declare private."""
-    return {name for agent in context.life_cycle.metadata.values() for name in agent.secrets}
 
 
 def _reply(result: ToolResult) -> ToolReply:

@@ -13,6 +13,7 @@ from pcsx.cib.changes.patch import rebase
 from pcsx.cib.changes.replica import Change
 from pcsx.cib.changes.written_settings import reverted, revertible, temporary_settings
 from pcsx.cib.document import Cib, Version
+from pcsx.cib.security.secrets import starred_names
 from pcsx.errors import NotAuthorised
 from pcsx.protocol import Changes
 
@@ -24,6 +25,10 @@ def without_temporary_changes(run: Run, cib: Cib) -> Cib:
     """Return *cib*, a current or past version, without the temporary changes pending in it."""
     if not run.is_live:
         return cib
+
+    if starred_names(cib):
+        text = "this export lacks the secrets and commands that you may not change"
+        run.warn(text, code="left-out")
 
     present = run.cib()
     try:

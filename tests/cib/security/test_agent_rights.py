@@ -120,7 +120,8 @@ def role(kind, holder):
 
 def test_the_roles_of_a_node_s_name_widen_and_narrow_its_rights():
     assert may(REMOTE, value("web", "password"), document(lists=role("write", "r5")))
-    assert len(secrets(document(lists=role("read", "r5")), REMOTE)) == 4
+    assert len(secrets(document(lists=role("write", "r5")), REMOTE)) == 4
+    assert secrets(document(lists=role("read", "r5")), REMOTE) == ["web", "engine"]
     assert secrets(document(lists=role("deny", "r5")), REMOTE) == []
 
 
