@@ -275,13 +275,15 @@ class WriteIdentity:
 
 @dataclass(frozen=True, slots=True)
 class DiscardClusterState:
-    """Move the cluster's state on this disk aside, so that the node is no longer in a cluster.
+    """Erase the cluster's state on this disk, so that the node is no longer in a cluster.
 
     `Stored` answers.
     """
 
     ticket: int
     cluster: str
+    keeps_copy: bool = False
+    """Whether to move the state aside instead, because the node is rejoining the same cluster."""
 
 
 @dataclass(frozen=True, slots=True)

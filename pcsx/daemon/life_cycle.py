@@ -8,7 +8,7 @@ is running as this node) or CLONED (its disk holds an outdated state). Despite t
 "clone" in messages and in `is_clone` means COPY. The verdict decides what follows the exit:
 
 - SUPERSEDED (force-new left it out), COPY and VERSION: it stays stopped, as without a verdict.
-- REMOVED: it moves the cluster's state aside (*archiving*), and waits to join a cluster.
+- REMOVED: it erases the cluster's state (*archiving*), and waits to join a cluster.
 - Any other, such as CLONED or FENCED: the daemon restarts.
 
 `phases.py` has the table of phases and transitions; `LifeCycle` adds their effects. A request is
@@ -110,7 +110,7 @@ class LifeObserver(Protocol):
         """Note that this node is stopped."""
 
     def on_state_discarded(self, failure: str) -> list[Effect]:
-        """Note that the cluster's state was moved aside, or the *failure* that prevented it."""
+        """Note that the cluster's state was erased, or the *failure* that prevented it."""
 
 
 class LifeCycle:
@@ -163,7 +163,7 @@ class LifeCycle:
         self._stop_waiters: list[ReplyCallback] = []
         """The requests that wait until this node has left the ring."""
         self._destroy_waiters: list[ReplyCallback] = []
-        """The requests that wait until the cluster's state has been moved aside."""
+        """The requests that wait until the cluster's state has been erased."""
 
     def _transition(self, trigger: NodeTrigger, life: NodeLife | None = None) -> bool:
         """Enter the phase that follows *trigger*, with the data *life*; False if there is none."""
@@ -193,7 +193,7 @@ class LifeCycle:
 
     @property
     def archiving_config(self) -> RingConfig | None:
-        """Return the last configuration of the cluster whose state is being moved aside."""
+        """Return the last configuration of the cluster whose state is being erased."""
         return self.life.config if self.life.phase in ARCHIVING else None
 
     @property
@@ -606,7 +606,7 @@ class LifeCycle:
         return [DistrustLog(self.owners.number(on_distrusted), self.cluster, boot + BOOTS_AHEAD)]
 
     def _discard_state(self) -> list[Effect]:
-        """Move the cluster's state aside, and wait to join a cluster again."""
+        """Erase the cluster's state, and wait to join a cluster again."""
         name = self.life.config.name if self.life.config is not None else ""
         self.announced = AnnouncedPeers()  # these peers must not be trusted in the next cluster
 
@@ -618,7 +618,7 @@ class LifeCycle:
 
             if not was_asked:
                 removal_text = (
-                    f"removed from cluster {name}; this node's state was moved aside, and the "
+                    f"removed from cluster {name}; this node's state was erased, and the "
                     "node is waiting to join a cluster"
                 )
                 text = f"{removal_text} {failure}".rstrip()

@@ -152,4 +152,4 @@ IN_RING: Final = frozenset(phase for phase, triggers in TRANSITIONS.items() if _
 ARCHIVING: Final = frozenset(
     phase for phase, triggers in TRANSITIONS.items() if _T.ARCHIVED in triggers
 )
-"""The phases in which the cluster's state is being moved aside."""
+"""The phases in which the cluster's state is being erased."""

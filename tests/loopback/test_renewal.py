@@ -70,7 +70,7 @@ def test_a_node_that_was_taken_out_waits_to_join_a_cluster(cluster: Daemons):
             break
         time.sleep(0.1)
     cluster.start("n3")
-    wait_for_text(cluster, "n3", "removed from cluster web; this node's state was moved aside")
+    wait_for_text(cluster, "n3", "removed from cluster web; this node's state was erased")
     token = cluster.json("n1", "cluster", "token")["token"]
     ran = cluster.run("n3", "cluster", "join", token)
     assert ran.returncode == 0, ran.stderr + cluster.logs()

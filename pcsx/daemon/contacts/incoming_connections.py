@@ -96,7 +96,7 @@ class IncomingConnections:
         """The tokens with which nodes began to join here. An interrupted join may reuse its token.
         """
         self._discard_waiters: list[int] = []
-        """The streams of nodes that wait until this node has moved the cluster's state aside."""
+        """The streams of nodes that wait until this node has erased the cluster's state."""
 
     def opened(self, event: StreamOpened, now: Now) -> list[Effect]:
         """Take over a stream that another machine has opened."""
@@ -112,7 +112,7 @@ class IncomingConnections:
         return self._apply_outcomes(self.acceptor.answer(code, same), now)
 
     def on_state_discarded(self, failure: str) -> list[Effect]:
-        """Reply to the nodes that waited until the cluster's state was moved aside."""
+        """Reply to the nodes that waited until the cluster's state was erased."""
         streams = self._discard_waiters
         self._discard_waiters = []
         answer = {"error": failure} if failure else {"ok": True}

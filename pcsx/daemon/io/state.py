@@ -47,6 +47,8 @@ _CLEARED_AT_REBOOT: Final = "agents"
 _UUID_LENGTH: Final = 32
 _DECISIONS: Final = "decisions"
 _FENCE_EVIDENCE: Final = "fence-evidence.json"
+_FORGOTTEN: Final = "forgotten"
+"""The state from before a rejoin, or a state that is being erased."""
 _NEXT: Final = "identity.next"
 _FORMER: Final = "identity.former"
 _FOUNDING: Final = "founding"
@@ -218,7 +220,11 @@ class StateDirectory:
 
     def write_decision(self, order: WriteDecision) -> None:
         """Store a scheduler decision, each file atomically, and delete old ones."""
-        directory = self.path / self.cluster() / _DECISIONS
+        # A decision has the cluster's passwords, so a node that has left must not store it.
+        if not (cluster := self.cluster()):
+            return
+
+        directory = self.path / cluster / _DECISIONS
         directory.mkdir(mode=0o700, exist_ok=True)
         if order.body is not None:
             write_secret(directory / f"{order.number}.body", order.body)
@@ -248,18 +254,30 @@ class StateDirectory:
         except OSError:
             return ""
 
-    def discard_cluster(self, cluster: str) -> None:
-        """Move the state of *cluster* aside, and delete its keys."""
+    def discard_cluster(self, cluster: str, *, keeps_copy: bool = False) -> None:
+        """Erase the state of *cluster*. With *keeps_copy*, move it aside without its keys."""
         directory = self.path / cluster
         self.set_stopped(cluster, on=False)
         (directory / _MEMBER).unlink(missing_ok=True)
         if self._run_dir:
             agent_key.remove(self._run_dir)
         disk.release_ballast(directory)
-        forgotten = self.path / "forgotten"
+
+        # After this rename, the next start finishes an erasure that a crash has interrupted.
+        forgotten = self.path / _FORGOTTEN
         shutil.rmtree(forgotten, ignore_errors=True)
         with contextlib.suppress(FileNotFoundError):
             directory.rename(forgotten)
+        if not keeps_copy:
+            self.erase_former_cluster()
+
+    def erase_former_cluster(self) -> None:
+        """Durably delete what is left of a cluster that this node has left, passwords included."""
+        # Release 0.7.0 could write a last decision beside the cluster's directory.
+        for name in (_FORGOTTEN, _DECISIONS):
+            if (self.path / name).exists():
+                shutil.rmtree(self.path / name)
+                sync_directories((self.path,))
 
     def open(self, cluster: str) -> BootRecord:
         """Begin a boot in *cluster*: recover the log, and store a higher boot counter."""

@@ -41,6 +41,12 @@ def read(state: StateDirectory, log: Callable[[str, str, Priority], None]) -> St
     state.discard_incomplete_setup()
     identity = state.identity()
 
+    if not state.cluster():
+        try:
+            state.erase_former_cluster()
+        except OSError as failure:  # the node can still join a cluster
+            log("main", f"cannot erase the former cluster's state: {failure}", Priority.ERROR)
+
     if (credentials := remote.credentials_for_next_boot(state.path)) is not None:
         require_suite(credentials.config, usable_suites())
         return StoredNode(credentials=credentials)

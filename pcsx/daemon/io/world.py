@@ -680,9 +680,11 @@ class World:
             match order:
                 case out.StoreNewCluster():
                     await asyncio.to_thread(self._state.create_cluster, order)
-                case out.DiscardClusterState(_, cluster):
+                case out.DiscardClusterState(_, cluster, keeps_copy):
                     await self._close_disk()
-                    await asyncio.to_thread(self._state.discard_cluster, cluster)
+                    await asyncio.to_thread(
+                        self._state.discard_cluster, cluster, keeps_copy=keeps_copy
+                    )
                 case out.DistrustLog(_, cluster, boot):
                     await self._close_disk()
                     await asyncio.to_thread(self._state.distrust_log, cluster, boot)

@@ -72,7 +72,7 @@ class Rejoiner(BaseJoiner):
         # can still find it.
         self._pending_store = store
         self._discard_ticket = next(self._numbers)
-        return [DiscardClusterState(self._discard_ticket, store.cluster)]
+        return [DiscardClusterState(self._discard_ticket, store.cluster, keeps_copy=True)]
 
     def step(self, event: Any, now: Now) -> list[Effect | Outcome]:
         """Handle an event as `BaseJoiner` does, but first move the old state aside."""

@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from pcsx.daemon.effects import StoreNewCluster, WriteDecision
+from pcsx.daemon.io import stored_node
 from pcsx.daemon.io.state import StateDirectory
 from pcsx.ring.config import Address, RingConfig, RingNode
 from pcsx.ring.port import Snapshot
@@ -114,3 +115,35 @@ def test_failed_sync_of_stop_marker_still_stops_the_node(
     monkeypatch.setattr(os, "fsync", fail)
     state.set_stopped(CLUSTER, on=True)
     assert state.is_stopped(CLUSTER)
+
+
+def find_password(state: StateDirectory) -> list[Path]:
+    files = (path for path in state.path.rglob("*") if path.is_file())
+    return [file for file in files if b"password" in file.read_bytes()]
+
+
+def test_node_that_leaves_keeps_no_password(state: StateDirectory):
+    state.create_cluster(STORE)
+    state.write_decision(WriteDecision(1, b"running", b"password"))
+    assert find_password(state)
+
+    state.discard_cluster(CLUSTER)
+    state.write_decision(WriteDecision(2, b"running", b"password"))
+
+    assert not find_password(state)
+
+
+@pytest.mark.parametrize("has_rejoined", [True, False])
+def test_state_that_was_moved_aside_stays_only_on_a_member(state: StateDirectory, has_rejoined):
+    state.identity()
+    state.create_cluster(STORE)
+    state.write_decision(WriteDecision(1, b"running", b"password"))
+    state.discard_cluster(CLUSTER, keeps_copy=True)
+    if has_rejoined:
+        state.create_cluster(STORE)
+        state.open(CLUSTER)
+        state.set_stopped(CLUSTER, on=True)
+
+    stored_node.read(state, lambda *_: None)
+
+    assert bool(find_password(state)) == has_rejoined
