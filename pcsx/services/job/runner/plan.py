@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import time
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -50,8 +51,19 @@ def write_plan(plan: JobPlan) -> None:
     draft.replace(_path(plan.resource, "json"))
 
 
+def write_script(resource: str, script: str) -> Path:
+    """Replace the job's *script* atomically, and return its file, which only root can read."""
+    _DIRECTORY.mkdir(mode=0o700, exist_ok=True)
+    draft = _path(resource, "new")
+    draft.unlink(missing_ok=True)
+    with open(os.open(draft, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as file:
+        file.write(script.encode())
+    return draft.replace(_path(resource, "script"))
+
+
 def remove_plan(resource: str) -> None:
-    """Remove the plan, and a request that is still pending."""
+    """Remove the plan, the script, and a request that is still pending."""
+    _path(resource, "script").unlink(missing_ok=True)
     _path(resource, "json").unlink(missing_ok=True)
     take_request(resource)
 

@@ -22,7 +22,7 @@ from pcsx.services.job.config import (
     with_timezone,
 )
 from pcsx.services.job.runner.calendar import adjust_for_daylight_saving
-from pcsx.services.job.runner.plan import JobPlan, remove_plan, write_plan
+from pcsx.services.job.runner.plan import JobPlan, remove_plan, write_plan, write_script
 from pcsx.services.job.runner.systemd import UNIT_DIRECTORY, systemctl
 from pcsx.services.job.service import TIMER_QUERY
 from pcsx.services.ocf.call import NOT_INSTALLED, ActionFailed
@@ -30,6 +30,8 @@ from pcsx.services.ocf.call import NOT_INSTALLED, ActionFailed
 _ENTRY_POINT: Final = Path(__file__).with_name("__main__.py")
 _STOPS_AFTER_DAEMON: Final = "Before=pcsx.service"
 """At shutdown, this lets the cluster wait for a run. Otherwise systemd would kill it at once."""
+_RUN_SCRIPT: Final = 'pcsx_script=$(/bin/cat) && exec </dev/null && eval "$pcsx_script"'
+"""Runs the script on standard input, which systemd opens before it becomes the job's user."""
 
 
 def read_timer(timer: str) -> TimerSettings | None:
@@ -46,7 +48,8 @@ def derive_plan(resource: str, job: Job, current: JobPlan | None = None) -> JobP
     node = os.environ.get("PCSX_NODE", "")
     now_s = int(time.time())
     # An upgrade can move the program, and the replacements for skipped hours run out.
-    inputs = (job, settings, node, sys.executable, _ENTRY_POINT, time.gmtime(now_s).tm_year)
+    program = (sys.executable, _ENTRY_POINT, _RUN_SCRIPT)
+    inputs = (job, settings, node, program, time.gmtime(now_s).tm_year)
     source = checksum_of([repr(inputs).encode()])
     if current is not None and current.source == source:
         return current
@@ -74,7 +77,8 @@ def install_units(plan: JobPlan, job: Job, record: JobRecord) -> None:
         runner_unit(resource): _describe_runner(plan),
     }
     if job.application is not None:
-        texts[plan.service] = _describe_command(resource, job.application)
+        script_file = write_script(resource, job.application.argv[-1])
+        texts[plan.service] = _describe_command(resource, job.application, script_file)
 
     for name, text in texts.items():
         (UNIT_DIRECTORY / name).write_bytes(text.encode())
@@ -124,6 +128,10 @@ def _describe_runner(plan: JobPlan) -> str:
     return f"{runner.unit_file}SyslogIdentifier=pcsx\n[Unit]\n{ordering}\n"
 
 
-def _describe_command(resource: str, application: Application) -> str:
+def _describe_command(resource: str, application: Application, script_file: Path) -> str:
+    # Every local user can read a unit's settings, so they must not include the script.
+    shell = application._replace(argv=(*application.argv[:-1], _RUN_SCRIPT))
+    streams = f"StandardInput=file:{script_file}\nStandardOutput=journal\n"
+
     tag = command_unit(resource).removeprefix("pcsx-job-").removesuffix(".service")
-    return f"{application.unit_file}SyslogIdentifier={tag}\n[Unit]\n{_STOPS_AFTER_DAEMON}\n"
+    return f"{shell.unit_file}{streams}SyslogIdentifier={tag}\n[Unit]\n{_STOPS_AFTER_DAEMON}\n"
