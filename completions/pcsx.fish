@@ -747,7 +747,7 @@ function __pcsx_options
         case 'volume promote'
             printf '%s\n' '--accept-loss	Promote the copy, although it lacks the latest writes.'
         case 'web'
-            printf '%s\n' '--listen=	Listen on this address instead of 127.0.0.1:5480. Remote connections use TLS.' '--read-only	Do not allow changes.' '--wall	Serve a read-only wall display with a permanent link.'
+            printf '%s\n' '--listen=	Listen on this address instead of 127.0.0.1:5480. Remote connections use TLS.' '--read-only	Allow no changes, and hide parameter values.' '--wall	Serve a read-only wall display with a permanent link.'
         case 'why'
             printf '%s\n' '--on=	Limit the explanation to the specified node.' '--fenced=	Explain why the specified node was or was not fenced.' '--moved=	Explain why the resource moved or is moving.' '--failed=	Show the failed operations of the resource, or of all resources.' '--transition=	Explain an earlier transition, specified by its number.' '--at=	Explain the state at this time (ISO 8601).' '--json	Print one JSON object.'
     end

@@ -10,38 +10,51 @@ import hashlib
 import ipaddress
 import re
 import secrets
+import time
 from collections import deque
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from typing import Final
 from urllib.parse import urlsplit
 
 LINKS_MAX: Final = 16
+LINK_LIFETIME_S: Final = 300
+"""An unused link stays in a terminal's scrollback, and in logs of the session."""
 TABS_MAX: Final = 256
+
+
+def _uptime_s() -> float:
+    """Return a monotonic time that also advances while the machine is suspended."""
+    return time.clock_gettime(time.CLOCK_BOOTTIME)
 
 
 class TabKeys:
     """The unused links and the tabs that are logged in; only hashes are stored."""
 
-    def __init__(self, permanent_secret: str = "") -> None:
+    def __init__(self, permanent_secret: str = "", clock: Callable[[], float] = _uptime_s) -> None:
         """*permanent_secret* is the secret of the permanent link, and also serves as its key."""
         self._permanent_hash = _sha256(permanent_secret) if permanent_secret else None
-        self._links: deque[bytes] = deque(maxlen=LINKS_MAX)
+        self._clock = clock
+        self._links: dict[bytes, float] = {}
+        """When each unused link expires, the oldest first."""
         self._tabs: deque[bytes] = deque(maxlen=TABS_MAX)
 
     def new_link(self) -> str:
         """Return the secret of a new link."""
         secret = secrets.token_urlsafe(24)
-        self._links.append(_sha256(secret))
+        self._links[_sha256(secret)] = self._clock() + LINK_LIFETIME_S
+        if len(self._links) > LINKS_MAX:
+            del self._links[next(iter(self._links))]
         return secret
 
     def log_in(self, secret: str) -> str | None:
         """Return a browser tab's key in exchange for a link's *secret*; None if it is invalid."""
         if self.is_permanent(secret):
             return secret
-        hashed = _sha256(secret)
-        if hashed not in self._links:
+
+        expiry_s = self._links.pop(_sha256(secret), None)
+        if expiry_s is None or self._clock() >= expiry_s:
             return None
-        self._links.remove(hashed)
+
         key = secrets.token_urlsafe(32)
         self._tabs.append(_sha256(key))
         return key

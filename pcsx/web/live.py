@@ -46,9 +46,10 @@ class SentState:
 class LiveCluster:
     """Watches the cluster after `start`; `lines` yields the updates for one page."""
 
-    def __init__(self, path: str) -> None:
-        """Use the daemon at the socket *path*."""
+    def __init__(self, path: str, client_type: type[Client] = Client) -> None:
+        """Use the daemon at the socket *path*, through connections of *client_type*."""
         self.path = path
+        self._client_type = client_type
         self.journal = StateJournal()
         self.lost = ""
         self._at_ms = 0
@@ -70,7 +71,7 @@ class LiveCluster:
         def on_lost(reason: str) -> None:
             loop.call_soon_threadsafe(self.record_loss, reason)
 
-        self._watcher = Watcher(self.path, on_state, on_lost)
+        self._watcher = Watcher(self.path, on_state, on_lost, self._client_type)
         self._watcher.start()
         self._reader = asyncio.create_task(self._read_records())
 
@@ -147,7 +148,7 @@ class LiveCluster:
             has_changed = False
 
     def _fetch_records(self, known: ClusterRecords, has_changed: bool) -> ClusterRecords:
-        with Client(self.path, timeout_s=10, only_asks=True) as client:
+        with self._client_type(self.path, timeout_s=10, only_asks=True) as client:
             return read_records(client, known, has_changed=has_changed)
 
     # --- for pages
@@ -192,5 +193,5 @@ class LiveCluster:
         overview = self.journal.at(moment_ms)
         if overview is not None:
             return moment_ms, overview
-        with Client(self.path, timeout_s=30, only_asks=True) as client:
+        with self._client_type(self.path, timeout_s=30, only_asks=True) as client:
             return decided_state(client, moment_ms)

@@ -13,12 +13,14 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Final, Protocol
 
+from pcsx.client import Client
 from pcsx.common.lean import dataclass
 from pcsx.errors import Failed, Usage
 from pcsx.web.certificate import server_context, write_private
 from pcsx.web.helper import Helper
-from pcsx.web.keys import TabKeys, permanent_secret_of
+from pcsx.web.keys import LINK_LIFETIME_S, TabKeys, permanent_secret_of
 from pcsx.web.live import LiveCluster
+from pcsx.web.reader import ReaderClient
 from pcsx.web.server import PageServer, start_server
 
 PORT: Final = 5480
@@ -82,7 +84,7 @@ async def _serve(options: WebOptions, report: PrintEvent) -> None:
         tls, fingerprint = server_context(options.state, host, datetime.now(UTC))
     link_file = options.state / "link"
     permanent_secret = permanent_secret_of(_read_link(link_file)) if options.is_wall else ""
-    cluster = LiveCluster(options.socket)
+    cluster = LiveCluster(options.socket, ReaderClient if options.read_only else Client)
     keys = TabKeys(permanent_secret)
     helper = Helper(list(options.helper), options.socket)
 
@@ -111,8 +113,8 @@ async def _serve(options: WebOptions, report: PrintEvent) -> None:
             report("listening", text, link_file=str(link_file))
         else:
             text = (
-                "Open this link in a browser. It works only once, and grants the same permissions "
-                "as your account:"
+                f"Open this link in a browser within {LINK_LIFETIME_S // 60} minutes. It works "
+                "only once, and grants the same permissions as your account:"
             )
             report("listening", text)
             new_link()

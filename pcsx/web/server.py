@@ -129,7 +129,7 @@ class PageServer:
         """Log a browser tab in, in exchange for the secret of a link."""
         key = self.keys.log_in(str((await _read_json_body(request)).get("link", "")))
         if key is None:
-            return _error_response(401, "This link has already been used.")
+            return _error_response(401, "This link has already been used, or has expired.")
         self.entered(request.remote or "an unknown address")
         return _json_response(
             {"key": key, "readOnly": self.read_only, "lasts": self.keys.is_permanent(key)}

@@ -85,6 +85,21 @@ async def test_link_is_good_once(visit):
     assert (status, "key" in body) == (401, False)
 
 
+def test_unused_link_expires_but_a_tab_and_the_permanent_link_do_not():
+    times = [0.0]
+    keys = TabKeys("permanent", clock=lambda: times[-1])
+    used = keys.new_link()
+    unused = keys.new_link()
+
+    times.append(299.0)
+    key = keys.log_in(used)
+    times.append(300.0)
+
+    assert keys.log_in(unused) is None
+    assert keys.is_authorized(f"Bearer {key}")
+    assert keys.log_in("permanent")
+
+
 @visited()
 async def test_nothing_of_the_cluster_is_revealed_without_a_key(visit):
     for method, path in (

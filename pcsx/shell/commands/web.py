@@ -9,17 +9,21 @@ import contextlib
 import io
 import json
 import sys
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 import click
 
 from pcsx.errors import Failed
+from pcsx.shell.context import REQUEST_S
 from pcsx.shell.core.run import Run
 
 if TYPE_CHECKING:
     from pcsx.cib.document import Cib
+    from pcsx.shell.context import Source
 
 ON_PAPER = "--on-paper"
+_PARAMETERS = "configuration/resources//instance_attributes/nvpair"
 
 
 @click.command("web", context_settings={"help_option_names": ["-h", "--help"]})
@@ -29,15 +33,15 @@ ON_PAPER = "--on-paper"
     metavar="ADDRESS[:PORT]",
     help="Listen on this address instead of 127.0.0.1:5480. Remote connections use TLS.",
 )
-@click.option("--read-only", is_flag=True, help="Do not allow changes.")
+@click.option("--read-only", is_flag=True, help="Allow no changes, and hide parameter values.")
 @click.option("--wall", is_flag=True, help="Serve a read-only wall display with a permanent link.")
 @click.option(ON_PAPER, "on_paper", is_flag=True, hidden=True)
 def command(listen: str, read_only: bool, wall: bool, on_paper: bool) -> None:
     """Start the web UI, which shows services, problems and the history in a browser.
 
-    The command prints a single-use link. Anyone who opens it gets your permissions in the cluster.
-    The web UI previews every change and shows the equivalent command. With --json, each event is
-    printed as one JSON object per line.
+    The command prints a single-use link, which expires after 5 minutes. Anyone who opens it gets
+    your permissions in the cluster. The web UI previews every change and shows the equivalent
+    command. With --json, each event is printed as one JSON object per line.
 
     --wall serves a read-only wall display. It waits for the daemon to start, and uses a permanent
     link that is stored in a file. pcsx-web.service runs the wall display as an unprivileged user.
@@ -55,24 +59,29 @@ def command(listen: str, read_only: bool, wall: bool, on_paper: bool) -> None:
     if on_paper:
         from pcsx.web.helper import serve
 
-        out = sys.stdout
-        serve(lambda words: _preview_command(root, words), _masked_cib, sys.stdin, out)
+        preview = partial(_preview_command, root, read_only=read_only)
+        serve(preview, partial(_masked_cib, read_only=read_only), sys.stdin, sys.stdout)
         return
     require_aiohttp()
     from pcsx.client import Client, socket_path
     from pcsx.shell.base.user_dirs import directory
     from pcsx.web.program import WebOptions, serve_page
+    from pcsx.web.reader import is_reader
 
     if not run.acts("serve the web UI"):
         return
+
+    read_only = read_only or wall
     if not wall:
-        Client().close()  # fail here, rather than in the browser, if no daemon answers
+        with Client() as client:  # fail here, rather than in the browser, if no daemon answers
+            read_only = read_only or is_reader(client)
+
     options = WebOptions(
         socket=socket_path(),
         state=directory("web"),
         listen=listen,
-        read_only=read_only or wall,
-        helper=("web", ON_PAPER),
+        read_only=read_only,
+        helper=("web", ON_PAPER, "--read-only") if read_only else ("web", ON_PAPER),
         is_wall=wall,
     )
 
@@ -82,20 +91,35 @@ def command(listen: str, read_only: bool, wall: bool, on_paper: bool) -> None:
     serve_page(options, report)
 
 
-def _masked_cib() -> Cib:
+def _open_source(*, read_only: bool) -> Source | None:
+    """Return the cluster as a reader sees it, or None for the command's usual source."""
+    from pcsx.web.reader import ReaderSource
+
+    return ReaderSource(REQUEST_S) if read_only else None
+
+
+def _masked_cib(*, read_only: bool) -> Cib:
     """Return the configuration with its secrets masked."""
     from pcsx.cib.security.secrets import with_stars
     from pcsx.shell.agents.secrets import private_in
 
-    run = Run(["--json"])
-    return with_stars(run.cib(), private_in(run, run.cib()))
+    run = Run(["--json"], source=_open_source(read_only=read_only))
+    cib = run.cib()
+    if not read_only:
+        return with_stars(cib, private_in(run, cib))
+
+    # The fencer's own parameters are left for the status, but a reader sees no value.
+    return with_stars(cib, {pair.get("name", "") for pair in cib.tree.iterfind(_PARAMETERS)})
 
 
-def _preview_command(root: click.Group, words: list[str]) -> tuple[dict[str, Any], Cib | None]:
+def _preview_command(
+    root: click.Group, words: list[str], *, read_only: bool
+) -> tuple[dict[str, Any], Cib | None]:
     """Run the command *words*; return its JSON output and the configuration that results."""
     from pcsx.shell.invocation.runner import begin_verification, run_guarded
 
-    run = Run(["--json", *words], begin_verification=begin_verification)
+    source = _open_source(read_only=read_only)
+    run = Run(["--json", *words], source=source, begin_verification=begin_verification)
     printed = io.StringIO()
     with contextlib.redirect_stdout(printed), contextlib.redirect_stderr(io.StringIO()):
         run_guarded(

@@ -147,5 +147,5 @@ export function showKeys() {
 }
 
 export function showLogin(text) {
-  show(text, el("p", {}, "A link works only once. To get a new one, press Enter in the terminal that is running pcsx web, or start it again:"), command("pcsx web"));
+  show(text, el("p", {}, "A link works only once, and only for a few minutes. To get a new one, press Enter in the terminal that is running pcsx web, or start it again:"), command("pcsx web"));
 }
