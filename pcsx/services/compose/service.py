@@ -11,6 +11,7 @@ _AGENT: Final = ServiceAgent(
     provides=Provides.ANYTHING,
     is_found_by_id=False,
     program="agent/__main__.py",
+    is_killable=True,
     runs_containers=True,
 )
 _UNIT_PROPERTIES: Final = (

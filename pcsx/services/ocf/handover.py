@@ -117,15 +117,24 @@ class HandoverMarker:
     def clear(self) -> None:
         remove(self._path)
 
-    def read_phase(self) -> HandoverPhase:
-        """Return the phase; none if the cluster manages the server as usual."""
+    def _read_stored_phase(self) -> HandoverPhase:
         try:
             resource, text = json.loads(read(self._path))
         except (OSError, ValueError):
             return ""
         if resource != self._resource:
             return ""
-        phase: HandoverPhase = "released" if text == "released" else "adopting"
+        return "released" if text == "released" else "adopting"
+
+    def refuse_kill(self) -> None:
+        """Raise `ActionFailed` during a handover, in which a stop leaves the server running."""
+        if self._read_stored_phase():
+            raise ActionFailed("the server cannot be killed while it is being adopted or released")
+
+    def read_phase(self) -> HandoverPhase:
+        """Return the phase; none if the cluster manages the server as usual."""
+        if not (phase := self._read_stored_phase()):
+            return ""
         try:
             configuration = call_tool("cibadmin", "--query", "--scope=configuration")
         except ActionFailed:  # when in doubt, start no primary, and stop nobody else's server
@@ -133,7 +142,7 @@ class HandoverMarker:
         ids = re.findall(r'<(?:primitive|rsc_location)\b[^>]* id="([^"]+)"', configuration)
         # Another node may be promoted now, so a server that outlived its stop would be a second
         # primary. Somebody has removed the constraint, or has created the resource again.
-        if resource in ids and constraint_of(resource) not in ids:
+        if self._resource in ids and constraint_of(self._resource) not in ids:
             with contextlib.suppress(OSError):
                 self.clear()
             return ""

@@ -172,6 +172,18 @@ class ServerUnit:
             if unit := self.of_process(pid):
                 _run("systemctl", "stop", "--no-block", "--", unit)
 
+    def prevent_restart(self, pid: int) -> None:
+        """Keep a unit from restarting the server *pid*, which the caller is about to kill."""
+        if not _foreign_service_of(pid):
+            return
+        if error := self.find_error(pid):
+            raise ActionFailed(error)
+
+        # `take_out` would have systemd reload twice, for which a kill has no time.
+        stop = ("systemctl", "stop", "--no-block", "--job-mode=ignore-dependencies", "--")
+        if (unit := self.of_process(pid)) and _run(*stop, unit) is None:
+            raise ActionFailed(f"{unit} could restart the server")
+
     # --- release ----------------------------------------------------------------------------------
 
     def choose(self, packaged: Mapping[str, str]) -> str:

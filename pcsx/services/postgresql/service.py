@@ -12,6 +12,7 @@ AGENT: Final = ServiceAgent(
     is_found_by_id=False,
     related_types=r"postgres\w*|patroni",
     program="agent/__main__.py",
+    is_killable=True,
     is_preloaded=True,
     is_database=True,
     has_protected_records=True,

@@ -14,6 +14,7 @@ SERVICE: Final = ServiceDescription(
             is_found_by_id=False,
             related_types="redis|valkey",
             program="agent/__main__.py",
+            is_killable=True,
             is_preloaded=True,
             replaces="ocf:heartbeat:redis",
             is_database=True,

@@ -21,6 +21,7 @@ _BUNDLED: Final = ServiceAgent(
     provides=Provides.ANYTHING,
     is_found_by_id=False,
     program="agent/__main__.py",
+    is_killable=True,
     replaces=_STOCK.name,
     is_guest=True,
     limits_own_calls=True,

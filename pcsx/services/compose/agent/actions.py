@@ -35,7 +35,12 @@ from pcsx.services.compose.agent.record import (
     save_record,
     write_file,
 )
-from pcsx.services.compose.agent.stopping import POLL_S, remove_restart_policies, stop_stack
+from pcsx.services.compose.agent.stopping import (
+    POLL_S,
+    kill_stack,
+    remove_restart_policies,
+    stop_stack,
+)
 from pcsx.services.compose.config import DOCKER, ENGINES, PARAMETERS, PROJECT_NAME, StackSettings
 from pcsx.services.compose.config_stack import Stack
 from pcsx.services.ocf.call import (
@@ -49,6 +54,7 @@ from pcsx.services.ocf.call import (
     get_parameter,
     print_exit_reason,
 )
+from pcsx.services.ocf.kill import KILL_S, run_killable
 
 STABLE_S: Final = 5
 """How long the containers must stay up after a new version or a crash."""
@@ -270,12 +276,22 @@ def _mask(text: str, variables: Variables) -> str:
     return mask_secrets(text, variables)
 
 
+def _is_identified(engine: Engine, project: str) -> bool:
+    return engine.name in ENGINES and re.fullmatch(PROJECT_NAME, project) is not None
+
+
+def _kill() -> None:
+    engine = Engine(get_parameter("engine", DOCKER), time.monotonic() + KILL_S)
+    if _is_identified(engine, project := get_parameter("project")):
+        kill_stack(engine, project)
+
+
 def _run_action(action: str) -> int:
     timeout_s = int(get_parameter("CRM_meta_timeout", "60000")) / 1000
     until_s = time.monotonic() + max(timeout_s - _MARGIN_S, timeout_s / 2)
     engine = Engine(get_parameter("engine", DOCKER), until_s)
     project = get_parameter("project")
-    is_identified = engine.name in ENGINES and re.fullmatch(PROJECT_NAME, project)
+    is_identified = _is_identified(engine, project)
 
     # These two ignore the other parameters. Invalid ones would fail the stop, and fence the node.
     if action == "stop":
@@ -301,6 +317,10 @@ def _run_action(action: str) -> int:
 
 def main(action: str) -> int:
     """Run *action*, and return its exit status."""
+    return run_killable(action, _perform, _kill)
+
+
+def _perform(action: str) -> int:
     if action == "meta-data":
         print(Path(__file__).with_name("metadata.xml").read_text(), end="")
         return OK

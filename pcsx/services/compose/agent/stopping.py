@@ -48,6 +48,40 @@ def stop_stack(engine: Engine, project: str) -> None:
             save_record(record._replace(is_active=False))
 
 
+def kill_stack(engine: Engine, project: str) -> None:
+    """Kill all containers of *project* at once; raise `ActionFailed` unless none can return."""
+    record = load_record(project)
+    if engine.name == DOCKER:
+        # This ends the service even if the engine is slow to confirm it.
+        processes.send_signal(processes.find_processes(DOCKER, project).pids, signal.SIGKILL)
+
+    while engine.remaining_s > 0:
+        try:
+            is_stopped = _kill_containers(engine, project)
+        except EngineError:
+            # Docker's processes have been killed above, so there is nothing to wait for.
+            is_stopped = _stop_without_engine(engine.limited_to(0), project, record)
+        if is_stopped:
+            return
+        time.sleep(POLL_S / 10)
+    raise ActionFailed(f"cannot confirm that the containers of {project} have stopped")
+
+
+def _kill_containers(engine: Engine, project: str) -> bool:
+    """Have the engine kill the containers; return whether none was left to kill."""
+    containers = engine.list_containers(project)
+
+    # The engine would start these again, and Podman before 5.1 cannot change their policy.
+    if not remove_restart_policies(engine, containers):
+        ids = [container.id for container in containers if container.has_restart_policy]
+        engine.call("rm", "--force", *ids)
+
+    active = [container.id for container in containers if container.is_active]
+    if active:
+        engine.attempt("kill", *active)
+    return not any(container.is_active or container.has_restart_policy for container in containers)
+
+
 def _attempt_stop(engine: Engine, project: str, record: StackRecord | None) -> str:
     """Return why the stack may still be running; empty if it has stopped."""
     try:

@@ -35,6 +35,7 @@ from pcsx.services.ocf.handover import (
     ReleasedServer,
     await_success,
 )
+from pcsx.services.ocf.kill import run_killable
 from pcsx.text.released_texts import CONFIGURATION_REJECTED
 
 from .cluster import Cluster
@@ -487,8 +488,27 @@ def _hand_over(agent: Agent, marker: HandoverMarker, action: str, phase: Handove
     return OK
 
 
+def _kill() -> None:
+    """Kill the server and any rebuild. The next start recovers from the WAL, as after a crash."""
+    try:
+        parameters = Parameters()
+    except ActionFailed:  # no server can run without its account
+        return
+
+    parameters.drop_privileges()
+    HandoverMarker(f"{parameters.state_dir}/handover").refuse_kill()
+
+    agent = Agent(parameters)
+    agent.rebuild.end()  # first, because it starts the server when it has finished
+    agent.server.kill()
+
+
 def main(action: str) -> int:
     """Run an action, or the notification `TYPE-OPERATION`; return the exit code."""
+    return run_killable(action, _perform, _kill)
+
+
+def _perform(action: str) -> int:
     try:
         if action not in (*_ACTIONS, *HANDOVER_ACTIONS):
             raise ActionFailed(f"no such action: '{action}'", UNKNOWN_ACTION)

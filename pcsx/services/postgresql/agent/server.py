@@ -19,6 +19,7 @@ from typing import Final
 from pcsx.services.ocf.call import NOT_INSTALLED, ActionFailed
 from pcsx.services.ocf.files import read, remove, write
 from pcsx.services.ocf.files import sync as sync
+from pcsx.services.ocf.kill import kill_processes
 from pcsx.services.ocf.server_unit import ServerUnit
 
 from .configuration import ServerConfiguration
@@ -623,6 +624,12 @@ class LocalServer:
         send_signal(self.processes(), signal.SIGKILL)
         if not wait(is_down, seconds * 0.15):
             raise ActionFailed("PostgreSQL's processes did not exit; a disk may be hung")
+
+    def kill(self) -> None:
+        """Kill all processes of the server, and the commands that they run, such as an archiver."""
+        if postmaster := self.postmaster():
+            self.unit.prevent_restart(postmaster)
+        kill_processes(self.processes)
 
     def _archivers(self) -> list[int]:
         """Return the archiver's PID. A server that is shutting down cannot be asked for it."""

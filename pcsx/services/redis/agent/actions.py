@@ -21,6 +21,7 @@ from pcsx.services.ocf.handover import (
     ReleasedServer,
     await_success,
 )
+from pcsx.services.ocf.kill import run_killable
 from pcsx.services.redis.adapter import describe_error, describe_server
 from pcsx.services.redis.config import renamed_commands
 
@@ -616,8 +617,25 @@ def _release(agent: RedisAgent, action: str) -> None:
         await_success(release.verify, min(VERIFY_S, agent.timeout_s / 2))
 
 
+def _kill() -> None:
+    """Kill the server. The next start loads what it has written to its files, as after a crash."""
+    agent = RedisAgent()
+    agent.marker.refuse_kill()
+    if not agent.is_running:
+        return
+
+    # Only the daemon could tell whether such a server is the cluster's.
+    if not is_claimed(agent.server) and agent.history.process != agent.server.identity:
+        raise ActionFailed("this server was started outside of the cluster")
+    agent.server.kill()
+
+
 def main(action: str) -> int:
     """Run *action*, and return the exit code."""
+    return run_killable(action, _perform, _kill)
+
+
+def _perform(action: str) -> int:
     if action == "meta-data":
         print(files.read(f"{os.path.dirname(__file__)}/metadata.xml"), end="")
         return ocf.OK

@@ -15,6 +15,7 @@ from typing import Final
 
 from pcsx.services.ocf.call import NOT_INSTALLED, ActionFailed, as_caller, get_parameter
 from pcsx.services.ocf.files import read, read_exactly, remove
+from pcsx.services.ocf.kill import kill_processes
 from pcsx.services.ocf.server_unit import ServerUnit
 from pcsx.services.redis.config import value_of
 
@@ -260,3 +261,9 @@ class ServerProcess:
             wait(lambda: not self._stat(), 1)
         if self._stat():
             raise ActionFailed("Redis is still running after SIGKILL")
+
+    def kill(self) -> None:
+        """Kill the running server, and a child that is saving."""
+        self.unit.prevent_restart(self.pid)
+        with as_caller():
+            kill_processes(lambda: [self.pid] if self._stat() else [])

@@ -21,6 +21,7 @@ from pcsx.services.ocf.call import (
     ActionFailed,
     print_exit_reason,
 )
+from pcsx.services.ocf.kill import run_killable
 
 from .conditions import GuestCondition, GuestObservation, guest_memory_mib
 from .guest import LocalGuest
@@ -136,6 +137,14 @@ def stop(guest: LocalGuest) -> int:
     # The next start may have another size than the guest that has just stopped.
     guest.attributes.report_guest_memory(_defined_memory_mib(guest))
     return OK
+
+
+def _kill() -> None:
+    from .shutdown import kill_guest
+
+    parameters = GuestParameters()
+    if parameters.has_valid_uuid:  # otherwise no start can have succeeded
+        kill_guest(LocalGuest(parameters))
 
 
 def monitor(guest: LocalGuest) -> int:
@@ -315,6 +324,10 @@ _ACTIONS: Final[dict[str, Callable[[LocalGuest], int]]] = {
 
 def main(action: str) -> int:
     """Run *action*, and return its exit code."""
+    return run_killable(action, _perform, _kill)
+
+
+def _perform(action: str) -> int:
     if action == "meta-data":
         with open(os.path.join(os.path.dirname(__file__), "metadata.xml")) as file:
             print(file.read(), end="")

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import os
 import signal
 import sys
 import time
 from typing import Final
 
 from pcsx.services.ocf.call import ActionFailed
+from pcsx.services.ocf.kill import kill_processes, list_processes
 
 from . import qemu
 from .conditions import GuestCondition, GuestObservation, PauseCause
@@ -29,6 +31,27 @@ _WAKE_COMMANDS: Final[dict[tuple[str, str | PauseCause], str]] = {
     ("pmsuspended", "unknown"): "dompmwakeup",
 }
 """The states from which a guest can continue, and so write its caches to disk."""
+
+
+def kill_guest(guest: LocalGuest) -> None:
+    """Kill the process of *guest*. libvirt is not asked, because it may be waiting for storage."""
+
+    def find_processes() -> list[int]:
+        pids = qemu.find_processes(guest.parameters.uuid)
+        if pids is None:
+            raise ActionFailed("the process table is unreadable")
+
+        # After an interrupted stop, QEMU may have lost its command line and still be writing.
+        exiting = [
+            process.pid
+            for process in list_processes()
+            if process.is_exiting and process.name.startswith("qemu")
+        ]
+        return [*pids, *exiting]
+
+    kill_processes(find_processes)
+    if os.path.exists(guest.start_marker):
+        raise ActionFailed("libvirt may still carry out a request to start the guest")
 
 
 class GuestShutdown:

@@ -2,9 +2,14 @@
 
 from __future__ import annotations
 
+import time
+from contextlib import nullcontext
+
 import pytest
 
-from pcsx.services.ocf.call import FAILED, OK
+from pcsx.services.compose.agent.engine import Engine
+from pcsx.services.compose.agent.stopping import kill_stack
+from pcsx.services.ocf.call import FAILED, OK, ActionFailed
 
 
 def test_services_stop_before_their_dependencies(docker):
@@ -78,3 +83,39 @@ def test_silent_podman_fails_the_stop_while_any_container_has_a_process(docker, 
     docker.add_process(7, "redis")
     (docker.root / "proc/7/cgroup").write_text(f"0::/machine.slice/{scope}{'a' * 64}.scope\n")
     assert docker.act("stop") == result
+
+
+def kill(engine="docker"):
+    kill_stack(Engine(engine, time.monotonic() + 10), "shop")
+
+
+@pytest.mark.parametrize("engine", ["docker", "podman"])
+@pytest.mark.parametrize("can_update", [True, False])
+def test_kill_leaves_no_container_that_runs_or_can_return(docker, engine, can_update):
+    docker.up()
+    docker.can_update = can_update
+    began_s = docker.now_s
+    kill(engine)
+    assert docker.running == [] and docker.policies <= {"no"}
+    assert docker.now_s - began_s < 0.1
+
+
+def test_container_that_survives_fails_the_kill(docker):
+    docker.act("start")
+    docker.unkillable.add("db")
+    with pytest.raises(ActionFailed):
+        kill()
+
+
+@pytest.mark.parametrize("is_daemon_hung", [False, True])
+def test_kill_needs_no_daemon_but_fails_if_a_hung_one_may_start_the_stack(docker, is_daemon_hung):
+    docker.act("start")
+    docker.is_answering = False
+    docker.add_process(7, "redis", "shop")
+    docker.add_process(8, "nginx", "blog")
+    if is_daemon_hung:
+        docker.add_process(5, "dockerd")
+
+    with pytest.raises(ActionFailed) if is_daemon_hung else nullcontext():
+        kill()
+    assert 7 not in docker.pids and 8 in docker.pids

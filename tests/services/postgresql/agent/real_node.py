@@ -112,6 +112,15 @@ class PostgresqlNode:
 
     def call(self, action: str, **parameters: str) -> subprocess.CompletedProcess[str]:
         """Call the agent; *parameters* apply to this call only."""
+        return self._run(action, parameters, {})
+
+    def kill(self) -> subprocess.CompletedProcess[str]:
+        """Call the stop that kills."""
+        return self._run("stop", {}, {"PCSX_KILL": "1"})
+
+    def _run(
+        self, action: str, parameters: dict[str, str], variables: dict[str, str]
+    ) -> subprocess.CompletedProcess[str]:
         meta = {"CRM_meta_timeout": "60000", "CRM_meta_interval": "2000"}
         environment = {
             "OCF_RESOURCE_INSTANCE": "db",
@@ -124,7 +133,7 @@ class PostgresqlNode:
             environment[f"OCF_RESKEY_{name}"] = value
         return subprocess.run(
             [sys.executable, "-I", "-S", f"{self.package}/__main__.py", action],
-            env=environment,
+            env=environment | variables,
             capture_output=True,
             text=True,
             check=False,

@@ -95,6 +95,15 @@ class RedisNode:
 
     def call(self, action: str, **meta: str) -> subprocess.CompletedProcess[str]:
         """Call the agent, with these *meta* attributes."""
+        return self._run(action, meta, {})
+
+    def kill(self) -> subprocess.CompletedProcess[str]:
+        """Call the stop that kills."""
+        return self._run("stop", {}, {"PCSX_KILL": "1"})
+
+    def _run(
+        self, action: str, meta: dict[str, str], variables: dict[str, str]
+    ) -> subprocess.CompletedProcess[str]:
         meta = {"timeout": "60000", "interval": "2000" if action == "monitor" else "0"} | meta
         parameters = {
             "config": str(self.config),
@@ -112,7 +121,7 @@ class RedisNode:
         } | {f"OCF_RESKEY_{name}": value for name, value in parameters.items()}
         return subprocess.run(
             [sys.executable, "-I", "-S", f"{Path(redis.__file__).parent}/__main__.py", action],
-            env=environment,
+            env=environment | variables,
             capture_output=True,
             text=True,
             check=False,

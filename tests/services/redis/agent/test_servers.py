@@ -671,3 +671,30 @@ def test_release_does_not_make_a_server_with_old_data_writable(nodes: Nodes, sav
         (primary.data / f"pcsx-saved-keys-{primary.port}").write_text(saved)
     assert reason in primary.call("release", primary=primary.name).stderr
     assert primary.info("role") != "master"
+
+
+@pytest.mark.gate
+def test_all_servers_are_killed_and_the_one_with_most_data_returns(nodes: Nodes):
+    primary, *replicas = nodes
+    bring_up(nodes)
+    for replica in replicas:
+        replica.cut_link()
+    primary.add(101, 200)
+
+    for node in nodes:
+        node.send(signal.SIGSTOP)
+        assert node.kill().returncode == 0
+        assert node.pids() == []
+
+    for node in nodes:
+        node.must("start")
+    eventually(lambda: promotable(nodes) == [primary])
+    promote(primary, replicas)
+    assert primary.count() == 200
+
+
+@pytest.mark.gate
+def test_server_that_is_not_the_clusters_fails_the_kill(nodes: Nodes):
+    nodes[0].start_by_hand()
+    assert nodes[0].kill().returncode == 1
+    assert nodes[0].pids()

@@ -8,11 +8,14 @@ import subprocess
 import uuid
 from collections.abc import Iterator
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
 from pcsx.agents import Call, Host, Invocation, Outcome, invocation_of, outcome_of
 from pcsx.pe.health.checks import HOLD_PREFIX
+from pcsx.services.ocf.kill import ProcessState
+from pcsx.services.vm.agent import qemu, shutdown
 from pcsx.services.vm.agent.disks import try_lock
 from pcsx.services.vm.agent.other_hosts import is_local_exit
 from tests.agents.running import run
@@ -393,3 +396,31 @@ def test_stop_lets_a_guest_finish_its_writes_if_there_is_space(running: Hosts, h
     assert running.call("stop", timeout_s=3600).rc == 0
     assert running.libvirt.events()[-1] == f"n1 vm1 {end}"
     assert f"--name={HOLD_PREFIX}web --delete" in running.attributes()
+
+
+def test_kill_ends_the_guest_without_libvirt(running: Hosts):
+    running.libvirt.set_down("n1")
+    running.environment = (("PCSX_KILL", "1"),)
+    assert running.call("stop").rc == 0
+    assert qemu.find_processes(running.uuid) == ()
+    assert "n1 vm1 shuts down" not in running.libvirt.events()
+    assert running.monitor().rc == 7
+
+
+def test_kill_fails_while_libvirt_may_still_start_the_guest(hosts: Hosts):
+    marker = hosts.libvirt.directory / "n1/run/agents/vm-web.starting"
+    marker.parent.mkdir(parents=True)
+    marker.touch()
+    hosts.environment = (("PCSX_KILL", "1"),)
+    assert hosts.call("stop").rc == 1
+
+
+def test_kill_waits_for_a_guest_that_has_lost_its_command_line(monkeypatch, tmp_path):
+    processes = [ProcessState(7, "qemu-system-x86", 7, True), ProcessState(8, "qemu-kvm", 8, False)]
+    awaited = []
+    monkeypatch.setattr(shutdown, "list_processes", lambda: processes)
+    monkeypatch.setattr(shutdown, "kill_processes", lambda find: awaited.extend(find()))
+
+    parameters = SimpleNamespace(uuid=str(uuid.uuid4()))
+    shutdown.kill_guest(SimpleNamespace(parameters=parameters, start_marker=tmp_path / "none"))
+    assert awaited == [7]
