@@ -11,6 +11,7 @@ AGENT: Final = ServiceAgent(
     provides=Provides.MOUNT,
     is_found_by_id=False,
     program="agent/__main__.py",
+    is_killable=True,
     is_preloaded=True,
     is_volume=True,
     founder_parameter="source",

@@ -21,11 +21,13 @@ from pcsx.services.ocf.call import (
     print_exit_reason,
 )
 from pcsx.services.ocf.files import read
+from pcsx.services.ocf.kill import run_killable
 from pcsx.services.volume.decisions import DiskState
 from pcsx.services.volume.settings import PARAMETERS, VolumeSettings, is_volume_name
 
 from . import fence_peer, primary, promotion, secondary
 from .instance import RunState, VolumeInstance, connect_to_cluster, take_down
+from .kill import kill_volume
 from .mirror import Mirror, check_version, load_module
 from .release import RELEASE_ACTIONS
 from .upkeep import attempt
@@ -97,6 +99,11 @@ def _stop() -> int:
     return OK
 
 
+def _kill() -> None:
+    if is_volume_name(name := get_parameter("name")):
+        kill_volume(name)
+
+
 def _monitor() -> int:
     if not is_volume_name(name := get_parameter("name")):
         return NOT_RUNNING
@@ -150,6 +157,10 @@ _ACTIONS: Final[dict[str, Callable[[], int]]] = {
 
 def main(action: str) -> int:
     """Run *action*, and return its exit status."""
+    return run_killable(action, _perform, _kill)
+
+
+def _perform(action: str) -> int:
     try:
         if action in RELEASE_ACTIONS:
             RELEASE_ACTIONS[action]()

@@ -36,8 +36,11 @@ def install_handler(instance: VolumeInstance) -> None:
 
     # Clients wait for the handler, while the fence agent and the scheduler want the processor too.
     command = ("nice", "-n", "-10", sys.executable, "-I", "-S", agent, ACTION)
-    words = (*variables, f"PCSX_NODE={instance.node}", *command)
+
+    # A kill finds the handler by the last argument.
+    words = (*variables, f"PCSX_NODE={instance.node}", *command, instance.mirror.resource)
     script = (
+        f"[ -e {instance.state.directory}/{PROMOTED} ] || exit {FAILED}\n"
         f"[ ! -e {instance.state.directory}/{PEER_IS_STALE} ] || exit {PEER_IS_OUTDATED}\n"
         f"exec /usr/bin/env {shlex.join(words)}\n"
     )
@@ -49,20 +52,20 @@ def install_handler(instance: VolumeInstance) -> None:
 
 def fence_peer(instance: VolumeInstance) -> int:
     """Return the exit status for DRBD."""
-    # Only the cluster may promote a copy.
-    if not instance.state.get(PROMOTED):
-        return FAILED
+
+    def go_on_alone(view: NodeView) -> VolumeRecord | None:
+        # Only the cluster may promote a copy, and it may have stopped this one since the last try.
+        if not instance.state.get(PROMOTED):
+            return None
+
+        # If the peer has returned, DRBD has already resumed writes.
+        return None if view.mirror.is_connected else decisions.without_peer(view)
 
     deadline = time.monotonic() + _LIMIT_S
     while True:
         try:
-            return PEER_IS_OUTDATED if instance.revise(_go_on_alone) else FAILED
+            return PEER_IS_OUTDATED if instance.revise(go_on_alone) else FAILED
         except ActionFailed:  # the lost node may have been the leader
             if time.monotonic() > deadline:
                 raise
             time.sleep(_RETRY_S)
-
-
-def _go_on_alone(view: NodeView) -> VolumeRecord | None:
-    # If the peer has returned, DRBD has already resumed writes.
-    return None if view.mirror.is_connected else decisions.without_peer(view)

@@ -191,6 +191,10 @@ class VolumeInstance:
             if not is_expected or view.mirror.is_connected or time.monotonic() > deadline:
                 return view
 
+            # After a crash, the connection itself makes the peer stale until its resync is done.
+            if self.mirror.has_unsent_blocks():
+                return view
+
             self.keep_connected(view)
             time.sleep(_POLL_S * 2)
 

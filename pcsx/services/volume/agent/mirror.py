@@ -2,17 +2,22 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import re
 import shutil
+import signal
+import sys
 from typing import Final, NamedTuple
 
 from pcsx.services.ocf.call import NOT_INSTALLED, ActionFailed
-from pcsx.services.ocf.files import read, remove, write
+from pcsx.services.ocf.files import read, read_exactly, remove, write
 from pcsx.services.volume.decisions import DiskState, MirrorState
 from pcsx.services.volume.settings import VolumeSettings, run_directory
 
+from . import drbd_netlink
 from .backing import Disks
+from .processes import list_programs
 from .programs import run
 
 _STATUS_FILE: Final = "/proc/drbd"
@@ -71,6 +76,9 @@ resource "{resource}" {{
         ko-count 7;
         connect-int 4;
 
+        # By default, each new connection would pause for the whole ping-timeout.
+        socket-check-timeout 2;
+
         # This is no secret. It keeps a copy that has been replaced from connecting.
         cram-hmac-alg sha256;
         shared-secret "{pairing}";
@@ -125,7 +133,7 @@ class Mirror:
     """The DRBD resource of the volume *name*. It can be observed and stopped without settings."""
 
     def __init__(self, name: str) -> None:
-        self._resource = f"pcsx-{name}"
+        self.resource = f"pcsx-{name}"
         directory = run_directory(name)
         self._configuration = f"{directory}/drbd.conf"
         self._minor = f"{directory}/minor"
@@ -143,6 +151,22 @@ class Mirror:
             return MirrorState()
         size_kib = int(read(f"/sys/block/drbd{minor}/size") or 0) // 2
         return parse_status(read(_STATUS_FILE), int(minor), size_kib)
+
+    def is_diskless(self) -> bool:
+        """Return whether a detach is complete. Until then, DRBD calls the disk `Failed`."""
+        line = rf"^ *{self._read_minor()}: .* ds:Diskless/"
+        return re.search(line, read(_STATUS_FILE), re.MULTILINE) is not None
+
+    def has_disk_requests(self) -> bool:
+        """Return whether DRBD is waiting for this node's disk."""
+        return _read_counter(read(_STATUS_FILE), read(self._minor), "lo") > 0
+
+    def has_unsent_blocks(self) -> bool:
+        """Return whether the peer will need a resync when it connects, as after a crash."""
+        return _read_counter(read(_STATUS_FILE), read(self._minor), "oos") > 0
+
+    def _read_minor(self) -> int:
+        return int(read(self._minor))
 
     def device(self) -> str:
         """Return the path of the block device, while the resource exists."""
@@ -164,7 +188,7 @@ class Mirror:
         """Write the configuration file. This changes nothing in the kernel."""
         connection = connection or _NO_CONNECTION
         text = _CONFIGURATION.format(
-            resource=self._resource,
+            resource=self.resource,
             handler=self.handler,
             split_brain=self._split_brain,
             pairing=connection.pairing,
@@ -179,7 +203,7 @@ class Mirror:
             write(self._configuration, text)
 
     def _administer(self, *arguments: str) -> None:
-        run("drbdadm", "--config-file", self._configuration, *arguments, self._resource)
+        run("drbdadm", "--config-file", self._configuration, *arguments, self.resource)
 
     def create_metadata(self) -> None:
         """Make the disks an empty copy, which DRBD fills from its peer."""
@@ -212,11 +236,10 @@ class Mirror:
         record would still call this copy current.
         """
         if not self.observe().is_standalone:
-            # The addresses identify the connection, and the configuration may have new ones.
-            shown = run("drbdsetup", "show", self._resource)
-            ends = dict(re.findall(r"_(this|remote)_host \{\s*address\s+(\w+ \S+);", shown))
-            addresses = (ends[end].replace(" ", ":") for end in ("this", "remote") if end in ends)
-            run("drbdsetup", "disconnect", *addresses, "--force")
+            drbd_netlink.force_disconnect(self._read_minor())
+            if not self.observe().is_standalone:
+                raise ActionFailed("DRBD has not closed its connection")
+
         remove(self._connection)
         self.forget_split_brain()
 
@@ -229,8 +252,24 @@ class Mirror:
     def demote(self) -> None:
         run("drbdsetup", "secondary", self.device())
 
+    def suspend_writes(self) -> None:
+        drbd_netlink.suspend_io(self._read_minor())
+
     def resume_writes(self) -> None:
-        self._administer("resume-io")
+        drbd_netlink.resume_io(self._read_minor())
+
+    def force_detach(self) -> None:
+        drbd_netlink.force_detach(self._read_minor())
+
+    def kill_handlers(self) -> None:
+        """Kill the running fence-peer handlers, and drbdadm, which would pass on their success."""
+        arguments = f"\0fence-peer\0{self.resource}\0"
+        python = os.path.realpath(sys.executable)
+        for pid, program in list_programs():
+            if program == python or os.path.basename(program).startswith("drbdadm"):
+                with contextlib.suppress(ProcessLookupError):
+                    if read_exactly(f"/proc/{pid}/cmdline").endswith(arguments):
+                        os.kill(pid, signal.SIGKILL)
 
     def grow(self) -> None:
         """Use all space that both disks have."""
@@ -244,13 +283,19 @@ class Mirror:
     def take_down(self) -> None:
         """Remove the resource from the kernel."""
         if os.path.exists(self._minor):
-            run("drbdsetup", "down", self._resource, accepted=(0, _EXIT_NO_SUCH_RESOURCE))
+            run("drbdsetup", "down", self.resource, accepted=(0, _EXIT_NO_SUCH_RESOURCE))
         remove(self._connection)
         remove(self._minor)
 
 
 def _format_address(address: str, port: int) -> str:
     return f"ipv6 [{address}]:{port}" if ":" in address else f"ipv4 {address}:{port}"
+
+
+def _read_counter(text: str, minor: str, name: str) -> int:
+    """Return a counter of the device *minor* in the *text* of /proc/drbd; 0 if it has none."""
+    match = re.search(rf"^ *{minor}: .*\n.* {name}:([0-9]+)", text, re.MULTILINE)
+    return int(match[1]) if match else 0
 
 
 def parse_status(text: str, minor: int, size_kib: int) -> MirrorState:

@@ -13,6 +13,7 @@ from typing import Final, NamedTuple
 from pcsx.services.ocf.call import ActionFailed
 from pcsx.services.ocf.files import read_exactly
 
+from .processes import list_programs
 from .programs import run
 
 _CHECK_PASSED: Final = (0, 1, 2)
@@ -136,11 +137,11 @@ def _unmount_beside(process: str, points: list[str]) -> None:
 def end_users(device: str, signal_number: signal.Signals) -> None:
     """Send a signal to each process that uses a file on *device*."""
     number = os.stat(device).st_rdev
-    for process in filter(str.isdecimal, os.listdir("/proc")):
-        is_protected = int(process) in (1, os.getpid(), os.getppid())
+    for pid, _ in list_programs():
+        is_protected = pid in (1, os.getpid(), os.getppid())
         with contextlib.suppress(OSError):  # it has exited
-            if not is_protected and number in _devices_used_by(process):
-                os.kill(int(process), signal_number)
+            if not is_protected and number in _devices_used_by(str(pid)):
+                os.kill(pid, signal_number)
 
 
 def _devices_used_by(process: str) -> Iterator[int]:
@@ -150,13 +151,13 @@ def _devices_used_by(process: str) -> Iterator[int]:
     """
     devices = {row[0]: _parse_device(row[2], 10) for row in _read_mounts(process)}
 
-    for line in filter(None, read_exactly(f"/proc/{process}/maps").split("\n")):
-        yield _parse_device(line.split()[3], 16)
+    descriptions = []
+    for descriptor in os.listdir(f"/proc/{process}/fd"):
+        # Most are sockets and pipes, and reading about those would slow a kill.
+        with contextlib.suppress(FileNotFoundError):  # it has been closed
+            if os.readlink(f"/proc/{process}/fd/{descriptor}").startswith("/"):
+                descriptions.append(read_exactly(f"/proc/{process}/fdinfo/{descriptor}"))
 
-    descriptions = [
-        read_exactly(f"/proc/{process}/fdinfo/{descriptor}")
-        for descriptor in os.listdir(f"/proc/{process}/fdinfo")
-    ]
     directory = os.open(f"/proc/{process}/cwd", os.O_PATH)
     try:
         descriptions.append(read_exactly(f"/proc/self/fdinfo/{directory}"))
@@ -165,6 +166,10 @@ def _devices_used_by(process: str) -> Iterator[int]:
 
     for mount_id in re.findall(r"^mnt_id:\s*([0-9]+)", "".join(descriptions), re.MULTILINE):
         yield devices.get(mount_id, 0)
+
+    # This comes last, because it can wait for a process that is blocked in a page fault.
+    for line in filter(None, read_exactly(f"/proc/{process}/maps").split("\n")):
+        yield _parse_device(line.split()[3], 16)
 
 
 def _parse_device(text: str, base: int) -> int:

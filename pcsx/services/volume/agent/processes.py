@@ -1,4 +1,4 @@
-"""Find the processes that write to a directory."""
+"""Find processes, by their program or by the directory that they write to."""
 
 from __future__ import annotations
 
@@ -9,6 +9,13 @@ from contextlib import suppress
 from pathlib import PurePosixPath
 
 from pcsx.services.ocf.files import read
+
+
+def list_programs() -> Iterator[tuple[int, str]]:
+    """Yield each process with the path of its program. Kernel threads have none."""
+    for name in filter(str.isdecimal, os.listdir("/proc")):
+        with suppress(OSError):
+            yield int(name), os.readlink(f"/proc/{name}/exe")
 
 
 def find_writers(directory: str) -> list[int]:

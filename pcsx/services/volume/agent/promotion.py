@@ -60,6 +60,12 @@ def _promote_mirror(instance: VolumeInstance, view: NodeView) -> None:
         instance.mirror.promote()
         return
 
+    # A handshake during the promotion would make it fail. The next monitor connects again.
+    connection = instance.connection(view)
+    if connection is not None and connection.peer in view.reports:
+        instance.mirror.disconnect()
+        view = instance.look()
+
     record = instance.revise(decisions.without_peer, view)
     if record is None:
         raise ActionFailed("this node's copy is stale")
