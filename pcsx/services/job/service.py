@@ -13,6 +13,7 @@ _JOB: Final = ServiceAgent(
     provides=Provides.NOTHING,
     is_found_by_id=True,
     program="runner/__main__.py",
+    is_killable=True,
     is_scheduled=True,
 )
 

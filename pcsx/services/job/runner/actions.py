@@ -44,6 +44,7 @@ from pcsx.services.ocf.call import (
     get_parameter,
     print_exit_reason,
 )
+from pcsx.services.ocf.kill import run_killable
 from pcsx.values import parse_duration_ms
 
 _START_RETRY_S: Final = 30.0
@@ -196,6 +197,17 @@ def stop(resource: str) -> int:
     return OK
 
 
+def _kill() -> None:
+    """Stop the timer, and kill a run in progress. As in a stop, the runner goes first."""
+    if not UNIT_DIRECTORY.is_dir():
+        return
+
+    resource = os.environ.get("OCF_RESOURCE_INSTANCE", "")
+    timers = (timer_unit(resource), *_existing_timers())
+    for unit in (*timers, runner_unit(resource), _find_service(resource)):
+        _stop_unit(unit, kill_at_s=0)
+
+
 def _wait_for_run(resource: str, units: tuple[str, str], until_s: float) -> None:
     """Wait while a run is in progress, but not without quorum: another node is taking over."""
     quorate_at_s = time.monotonic()
@@ -276,6 +288,10 @@ _ACTIONS: Final = {
 
 def main(action: str) -> int:
     """Run *action*, and return its exit status."""
+    return run_killable(action, _perform, _kill)
+
+
+def _perform(action: str) -> int:
     if action == "meta-data":
         print(Path(__file__).with_name("metadata.xml").read_text(), end="")
         return OK

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from pcsx.services.job.runner import actions
+from pcsx.services.ocf import kill
 from pcsx.services.ocf.call import NOT_RUNNING, OK
 
 TIMER = "pcsx-run-tick.timer"
@@ -68,6 +69,17 @@ def test_job_is_killed_before_a_short_stop_operation_times_out(machine: Machine,
     monkeypatch.setenv("OCF_RESKEY_drain_timeout", "invalid")
     machine.stubborn = {SERVICE}
     assert actions.stop("tick") == OK and not machine.active and machine.now_s < 15
+
+
+def test_kill_ends_the_runner_and_then_the_job_at_once(machine: Machine, monkeypatch, tmp_path):
+    monkeypatch.setattr(actions, "UNIT_DIRECTORY", tmp_path)
+    monkeypatch.setattr(kill, "_lock_cleanup", lambda: None)
+    monkeypatch.setenv("OCF_RESOURCE_INSTANCE", "tick")
+    monkeypatch.setenv("PCSX_KILL", "1")
+    machine.stubborn = {RUNNER, SERVICE}
+
+    assert actions.main("stop") == OK
+    assert [*machine.ended] == [TIMER, RUNNER, SERVICE] and machine.now_s < 0.2
 
 
 def test_probe_finds_a_run_without_its_timer(machine: Machine):
