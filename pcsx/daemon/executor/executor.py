@@ -670,7 +670,8 @@ class Executor:
         operation.child = next(self._children)
         self._by_child[operation.child] = operation.order.resource
         # These agents are short, leave no process behind, and are part of every failover.
-        if operation.order.agent[2] in ADDRESS_AGENTS:
+        # A kill that had to wait for a busy processor would get the machine reset.
+        if operation.order.agent[2] in ADDRESS_AGENTS or operation.is_kill:
             invocation = replace(invocation, is_urgent=True)
         return Spawn(operation.child, invocation)
 

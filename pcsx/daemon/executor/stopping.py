@@ -9,16 +9,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import replace
-from typing import Final
 
 from pcsx.agents.invoke import is_killable
 from pcsx.daemon.executor.port import StopAll
 from pcsx.daemon.state.records import ActionOrder
-from pcsx.services.catalog import ADDRESS_AGENTS, VOLUME_AGENTS
+from pcsx.services.catalog import ADDRESS_AGENTS
 from pcsx.values import earlier
-
-VOLUME_DELAY_MS: Final = 250
-"""A volume is killed this much later, so that it can usually be unmounted without force."""
 
 
 class Stopping:
@@ -55,9 +51,7 @@ class Stopping:
         name = order.resource
         if kill_at_ms is None or name in self.killed or name in self.event.spared:
             return None
-        if not is_killable(order.agent):
-            return None
-        return kill_at_ms + (VOLUME_DELAY_MS if order.agent in VOLUME_AGENTS else 0)
+        return kill_at_ms if is_killable(order.agent) else None
 
     def ready_to_stop(
         self,

@@ -24,6 +24,9 @@ _SERVER: Final = str(_DIRECTORY / "fork_server.py")
 MODULES: Final = {f"{_DIRECTORY}/facts.py": f"{bundled.__name__}.facts", **PRELOADED_MODULES}
 """The module to import in advance for each script. Its import must not read an `OCF_` variable."""
 
+_PER_CALL: Final = ("OCF_", "PCSX_KILL")
+"""Any other variable that changes replaces the server, for which a kill has no time."""
+
 ServerStarter = Callable[[tuple[str, ...], dict[str, str], int], int]
 """Starts a program with these arguments, environment and stdin, and returns its PID."""
 
@@ -66,9 +69,13 @@ class AgentForks:
             self.disable()
             return None
 
-        call_env = {name: value for name, value in invocation.env if name.startswith("OCF_")}
+        call_env = {name: value for name, value in invocation.env if name.startswith(_PER_CALL)}
         server_env = {name: value for name, value in invocation.env if name not in call_env}
-        nice = os.getpriority(os.PRIO_PROCESS, 0) if invocation.is_urgent else None
+
+        # The server has the daemon's priority, which a service must not inherit.
+        nice = os.getpriority(os.PRIO_PROCESS, 0)
+        if not invocation.is_urgent:
+            nice = max(nice, 0)
 
         control, far_end = socket.socketpair()
         try:

@@ -401,7 +401,11 @@ class Children:
     def _start_fork_server(self, argv: tuple[str, ...], env: dict[str, str], stdin: int) -> int:
         streams = enumerate((stdin, self._null, self._null))
         actions = [(os.POSIX_SPAWN_DUP2, descriptor, stream) for stream, descriptor in streams]
-        return _posix_spawn(argv, env=env, file_actions=actions, group=0)
+        pid = _posix_spawn(argv, env=env, file_actions=actions, group=0)
+
+        # An urgent call must not wait for the processor before it has even been forked.
+        share_priority(pid)
+        return pid
 
     def _new_group(self) -> int:
         """Return the id of a recorded, empty group, or 0 if groups are not recorded."""

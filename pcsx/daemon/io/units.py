@@ -65,6 +65,8 @@ RELOAD_WAIT_S: Final = 0.02
 """Delay in seconds before a reload of the manager, so that one reload serves several callers."""
 RECOVERY_S: Final = 2.0
 """How long a crashed unit keeps its files, which spares its restart two reloads of the manager."""
+KILLED_S: Final = 10.0
+"""How long a killed unit keeps them. A reload at once would slow the node's other kills."""
 POLL_S: Final = 0.1
 """Interval in seconds between checks of a unit that is changing."""
 KILL_INTERVAL_S: Final = 0.05
@@ -254,7 +256,7 @@ class Units:
                 return GENERIC, f"{unit} is {state}{await self._describe_result(bus, path)}"
             return OK, ""
 
-    async def _stop(self, bus: Bus, unit: str) -> tuple[int, str]:
+    async def _stop(self, bus: Bus, unit: str, keep_files_s: float = 0) -> tuple[int, str]:
         """Stop *unit*. While processes survive, wait, so that the operation times out.
 
         Reporting success too early would let another node start the service while it runs here.
@@ -281,7 +283,8 @@ class Units:
                 self._states[unit] = f"failed, with processes {pids} still running"
                 await asyncio.sleep(POLL_S)
 
-        self._begin_task(self._remove_files(bus, unit, RECOVERY_S if has_crashed else 0))
+        delay_s = max(keep_files_s, RECOVERY_S if has_crashed else 0)
+        self._begin_task(self._remove_files(bus, unit, delay_s))
         return OK, ""
 
     async def _kill(self, bus: Bus, unit: str) -> tuple[int, str]:
@@ -294,7 +297,7 @@ class Units:
 
         killer = self._begin_task(self._kill_repeatedly(bus, unit))
         try:
-            return await self._stop(bus, unit)
+            return await self._stop(bus, unit, KILLED_S)
         finally:
             killer.cancel()
 

@@ -32,6 +32,7 @@ def calls(rig):
             invocation = effect.invocation
             is_kill = dict(invocation.env).get("PCSX_KILL") == "1"
             is_kill |= invocation.unit is not None and invocation.unit.is_kill
+            assert invocation.is_urgent or not is_kill
             names.append(rig.executor.order_of(effect.child).resource + "!" * is_kill)
     return names
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 import signal
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -12,6 +13,7 @@ import pytest
 from pcsx.agents import Exit, Host, Invocation
 from pcsx.daemon.io import agent_forks
 from pcsx.daemon.io.children import Children
+from pcsx.system.priority import HIGH_PRIORITY_NICE, raise_priority
 from tests.daemon.io.children_support import wait_gone
 
 PARENT = "print(os.getppid())"
@@ -116,6 +118,22 @@ def test_server_is_not_used_with_another_environment_or_after_an_upgrade(daemon,
     assert daemon.find_server() != daemon.find_server(TZ="UTC")
     monkeypatch.setattr(agent_forks, "_identify_file", lambda _: (1, 1))
     assert int(daemon.call(PARENT).stdout) == os.getpid()
+
+
+def test_kill_does_not_wait_for_a_new_server(daemon):
+    assert daemon.find_server() == daemon.find_server(PCSX_KILL="1")
+    assert daemon.call("print(os.environ['PCSX_KILL'])", PCSX_KILL="1").stdout == b"1\n"
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can raise a priority")
+def test_server_has_the_daemons_priority_but_an_ordinary_call_does_not(daemon):
+    def call() -> list[bytes]:
+        raise_priority()  # of this thread alone
+        code = "print(*(os.getpriority(os.PRIO_PROCESS, pid) for pid in (os.getppid(), 0)))"
+        return daemon.call(code).stdout.split()
+
+    with ThreadPoolExecutor() as threads:
+        assert list(map(int, threads.submit(call).result())) == [HIGH_PRIORITY_NICE, 0]
 
 
 def test_agent_that_cannot_be_imported_fails_only_its_own_call(daemon, monkeypatch):
