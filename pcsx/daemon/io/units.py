@@ -139,7 +139,10 @@ class Units:
         if task is None:
             return False
         self._killed.add(number)
-        task.cancel()
+
+        # A task that is cancelled before its first step never reports an exit. The executor would
+        # wait for that until the watchdog resets the machine.
+        task.get_loop().call_soon(task.cancel)
         return True
 
     def close(self) -> None:
@@ -151,6 +154,9 @@ class Units:
         began_ms = self._clock_ms()
         exit: Exit | None = None
         try:
+            if number in self._killed:
+                raise asyncio.CancelledError
+
             has_script = unit_task.script and os.access(unit_task.script, os.X_OK)
             is_supported = unit_task.task in SUPPORTED_ACTIONS and not has_script
             if not (is_supported and await self._has_manager()):

@@ -251,6 +251,18 @@ def test_a_stop_waits_for_processes_that_systemd_could_not_kill(tmp_path: Path):
     with_rig(tmp_path, body, web="active")
 
 
+def test_operation_that_is_killed_before_it_has_begun_is_reported(tmp_path: Path):
+    async def body(rig: Rig) -> None:
+        task = UnitTask("web.service", "stop")
+        rig.units.spawn(1, Invocation(("helper",), (), b"", 2000, task))
+        assert rig.units.kill(1)
+
+        assert (await asyncio.wait_for(rig.exits.get(), 5)).signal == 9
+        assert rig.manager.units["web.service"] == "active"
+
+    with_rig(tmp_path, body, web="active")
+
+
 def test_stop_of_a_timer_ends_its_job(tmp_path: Path):
     async def body(rig: Rig) -> None:
         rig.manager.units["web.timer"] = "active"
