@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from pcsx.daemon.member import watchdog_keeper
+from pcsx.ring.port import Note
 from tests.sim.cluster import Cluster
 from tests.sim.cluster_faults import set_standby
 from tests.sim.fencing.lease_support import (
@@ -36,6 +38,17 @@ def test_node_resets_itself_and_its_service_moves(on_leader):
     assert await_takeover(cluster, home) < 10_000
     assert powered_off(cluster) == [home]
     assert cases(cluster) == [(False, "done", "watchdog")]
+
+
+def test_watchdog_resets_a_node_that_cannot_reset_itself(monkeypatch):
+    monkeypatch.setattr(watchdog_keeper, "ResetMachine", lambda why, **_: Note("node", why))
+    cluster = start()
+    home = place_service(cluster, on_leader=False)
+
+    drain_with_failing_stop(cluster, home)
+
+    assert await_takeover(cluster, home) < 16_000
+    assert powered_off(cluster) == [home]
 
 
 def test_node_that_reboots_before_its_lease_expires_counts_as_fenced():

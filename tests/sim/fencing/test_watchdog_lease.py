@@ -141,6 +141,48 @@ def test_unmanaged_service_that_was_started_by_hand_is_stopped_too(typed):
     assert cluster.active("db") == [] and powered_off(cluster) == []
 
 
+def test_node_with_a_failed_stop_is_reset_before_the_takeover():
+    cluster = start()
+    lost = place_service(cluster, on_leader=False)
+    cluster.scripted_agents.failing.add((lost, "db", "stop"))
+
+    isolate(cluster, lost)
+    await_takeover(cluster, lost)
+
+    assert powered_off(cluster) == [lost]
+
+
+def test_nothing_starts_until_the_lease_is_regained():
+    cluster = start()
+    machine = cluster.machines[3]
+    member = machine.member
+    now = machine.clock.now(cluster.now_ms)
+    assert member._may_start(member.cluster_state.term, now)
+
+    member.watchdog.lease.give_up()
+
+    assert not member._may_start(member.cluster_state.term, now)
+
+
+def test_restarted_daemon_does_not_arm_its_watchdog_on_an_old_lease():
+    """Arming would restart the timer that is counting down for its predecessor."""
+    cluster = start()
+    lost = place_service(cluster, on_leader=False)
+    machine = cluster.machines[lost]
+    cluster.kill(lost)
+    machine.watchdog_fires_ms = None  # only a new arming sets it again
+    cluster.watchdogs.devices[lost].fails_until_ms = cluster.now_ms + 600_000
+    cluster.boot(lost)
+    cluster.until(lambda: machine in cluster.quorate(), 4000, 10)
+
+    isolate(cluster, lost)
+    cluster.run(2600)
+    cluster.watchdogs.devices[lost].fails_until_ms = 0
+    cluster.run(5000)
+
+    assert machine.powered and machine.watchdog_fires_ms is None
+
+
 def test_hung_daemon_is_reset_before_the_takeover():
     cluster = start()
     lost = place_service(cluster, on_leader=False)
@@ -250,13 +292,42 @@ def test_daemon_that_leaves_a_service_running_withdraws_its_promise_first(typed)
     assert cluster.active("db") == [f"n{home}"] and powered_off(cluster) == []
 
 
+def test_daemon_that_is_cut_off_while_leaving_a_service_running_stops_it(typed):
+    cluster = start()
+    home = place_service(cluster, on_leader=False)
+    run(typed, cluster, "property set shutdown-escalation=1s")
+    run(typed, cluster, "resource unmanage db")
+    cluster.run(500)
+
+    isolate(cluster, home)
+    cluster._step_node(cluster.machines[home], events.Terminate())
+    cluster.run(12_000)
+
+    assert cluster.active("db") == [] and powered_off(cluster) == []
+
+
+def test_promise_in_the_log_does_not_hold_for_a_later_boot():
+    cluster = start()
+    lost = place_service(cluster, on_leader=False)
+    ledger = cluster.machines[leader_of(cluster)].member.ledger
+    assert ledger.recorded_watchdog(lost).is_promise
+
+    cluster.watchdogs.devices[lost].fails_until_ms = cluster.now_ms + 600_000
+    cluster.power_off(lost)
+    cluster.power_on(lost)
+    cluster.until(lambda: len(cluster.quorate()) == 3 and cluster.at_rest(), 30_000)
+
+    assert ledger.recorded_watchdog(lost) is None
+
+
 def test_unmanaged_service_survives_a_stop_of_the_whole_cluster(typed):
     cluster = start()
     home = place_service(cluster, on_leader=False)
     run(typed, cluster, "resource unmanage db")
     cluster.run(500)
 
-    run(typed, cluster, "cluster stop --all")
+    for machine in cluster.machines.values():
+        cluster._step_node(machine, events.Terminate())
     cluster.run(15_000)
 
     assert cluster.active("db") == [f"n{home}"] and powered_off(cluster) == []

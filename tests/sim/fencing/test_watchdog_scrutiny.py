@@ -122,8 +122,9 @@ def test_service_of_a_cut_off_node_with_a_dead_watchdog_never_runs_twice(
     assert bool(cluster.active("db")) != is_withdrawal_received
 
 
-def test_node_that_is_cut_off_while_it_withdraws_its_watchdog_is_still_reset(typed):
-    cluster = start_cluster(reboots_after_ms=None)
+@pytest.mark.parametrize("is_mixed", [False, True])
+def test_node_that_is_cut_off_while_it_withdraws_its_watchdog_is_still_reset(typed, is_mixed):
+    cluster = start_cluster(reboots_after_ms=None, is_mixed=is_mixed)
     cluster.scripted_agents.failing.add((3, "db", "stop"))
     once(cluster, lambda policy: policy.is_withdrawn, lambda: cut_off(cluster, 3))
     ran = typed(cluster, 1, "quorum update watchdog_timeout=60")
