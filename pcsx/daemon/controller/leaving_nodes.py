@@ -39,7 +39,7 @@ class LeavingNodes:
         node_state = self._cluster_state.node_table.nodes[node]
         self._leaving[node] = (run, action, node_state.boot.counter)
         if not node_state.history.left_running:
-            if not self._is_stopping_with_remotes:
+            if not (self._is_stopping_with_remotes or self._is_lease_needed):
                 return [ReleaseNode(node)]
             self._unreleased[node] = None
             return []
@@ -60,11 +60,30 @@ class LeavingNodes:
         is_quorum_needed = bool(self._unreleased) and self._is_stopping_with_remotes
         if is_quorum_needed and (self._admissions.is_unsettled or may_disconnect()):
             return
+        if self._unreleased and self._is_lease_needed:
+            return
+
         tickets = self._cluster_state.ledger.tickets
         for node, fact in list(self._unreleased.items()):
             if fact is None or tickets.get(fact.ticket) == dict(fact.put):
                 del self._unreleased[node]
                 yield ReleaseNode(node)
+
+    @property
+    def _is_lease_needed(self) -> bool:
+        """Return whether a leaving member is still stopping services under a watchdog's lease.
+
+        If the idle nodes left first, it could lose quorum, and would have to kill those services.
+        """
+        state = self._cluster_state
+        return state.quorum.quorate and any(
+            (node := state.node_table.nodes.get(id)) is not None
+            and SHUTDOWN in node.attributes
+            and id not in self._leaving
+            and state.watchdog_of(id).is_promise
+            and node.history.left_running
+            for id in state.members
+        )
 
     @property
     def _is_stopping_with_remotes(self) -> bool:

@@ -331,3 +331,21 @@ def test_unmanaged_service_survives_a_stop_of_the_whole_cluster(typed):
     cluster.run(15_000)
 
     assert cluster.active("db") == [f"n{home}"] and powered_off(cluster) == []
+
+
+@pytest.mark.parametrize("is_command", [False, True])
+@pytest.mark.parametrize("on_leader", [False, True])
+def test_slow_service_is_not_killed_by_a_stop_of_the_whole_cluster(typed, on_leader, is_command):
+    cluster = start(resources=KILLABLE)
+    home = place_service(cluster, on_leader=on_leader)
+    cluster.delays_ms[home, "db", "stop"] = 12_000
+
+    if is_command:
+        run(typed, cluster, "cluster stop --all")
+    else:
+        for machine in cluster.machines.values():
+            cluster._step_node(machine, events.Terminate())
+    cluster.run(20_000)
+
+    assert not [line for line in cluster.trace if "killing db" in line]
+    assert cluster.active("db") == [] and powered_off(cluster) == []
