@@ -551,7 +551,9 @@ def remove(run: Scene) -> None:
         )
 
     def come_back() -> None:
-        if calls and not calls[0].done:
+        # A daemon that was killed before it could reply never will.
+        is_pending = bool(calls) and not calls[0].done
+        if is_pending and not run.over:
             run.cluster.at(1000, come_back)  # the outcome is not known yet
         elif calls and (calls[0].ok or is_out()):
             if not run.over:
@@ -560,7 +562,7 @@ def remove(run: Scene) -> None:
             run.removed.discard(machine.id)
             run.ids.append(machine.id)
             run.cluster.boot(machine.id)
-            if calls and "the outcome is unknown" in str(calls[0].replies[-1]):
+            if is_pending or (calls and "the outcome is unknown" in str(calls[0].replies[-1])):
                 look_again()
 
     def look_again() -> None:

@@ -48,8 +48,14 @@ def copy(run: Scene) -> None:
         else:
             cluster.at(LOOK_MS, watch)
 
+    def follow(machine: Machine) -> None:
+        # The original may go down between two looks, which is long enough for a move.
+        if machine is clone and not (clone.out or can_answer()):
+            cluster.at(0, lambda: clone.powered and cluster.power_off(clone.id))
+
     def boot() -> None:
         if not run.over and can_answer():
+            cluster.observers.append(follow)
             cluster.boot(clone.id)
             watch()
 
