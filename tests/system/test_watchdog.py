@@ -89,7 +89,7 @@ def test_only_the_machines_own_daemon_may_reset_it(tmp_path: Path, monkeypatch: 
     monkeypatch.setattr(
         watchdog, "ctypes", SimpleNamespace(CDLL=lambda *_, **__: kernel, get_errno=int)
     )
-    monkeypatch.setattr(watchdog, "press_reset", lambda trigger: done.append("sysrq"))
+    monkeypatch.setattr(watchdog, "press_reset", lambda *_: done.append("sysrq"))
     monkeypatch.setattr(watchdog, "_may_reset", False)
     watchdog.allow_reset(str(tmp_path))
     assert "not the system daemon" in watchdog.reset_machine()

@@ -20,11 +20,11 @@ from pcsx.cib.document import Cib
 from pcsx.errors import Finding
 from pcsx.protocol import GetStatus
 from pcsx.shell.context import CommandContext
-from pcsx.shell.sources.live import LiveSource
 from pcsx.system.cgroups import list_enclosing_services
 
 if TYPE_CHECKING:
     from pcsx.common.job_runs import JobRecord
+    from pcsx.shell.sources.live import LiveSource
 
 _JOB_META: Final = {"is-managed": "FALSE", "pcsx-reserve": "FALSE"}
 """These keep the job running, without the false alarm that it would not fail over.
@@ -63,12 +63,14 @@ def bound_to_calling_job(
     A change with *undo_s* is temporary already, and ends with its command.
     """
     source = run.source
-    if not isinstance(source, LiveSource) or run.flag("dry-run") or undo_s is not None:
+    if not source.live or run.flag("dry-run") or undo_s is not None:
         yield BoundChange(new, undo_s)
         return
 
-    caller = _find_calling_run(source)
-    if caller is None:
+    # A command on a file must not wait for the network's modules.
+    from pcsx.shell.sources.live import LiveSource
+
+    if not isinstance(source, LiveSource) or (caller := _find_calling_run(source)) is None:
         yield BoundChange(new)
         return
 
