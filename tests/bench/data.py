@@ -151,14 +151,6 @@ def measure_resync_mb_s(shop: Shop) -> float:
     return rate
 
 
-def fence_with_watchdogs(shop: Shop) -> None:
-    """Replace the BMCs with the software watchdog of each machine's own kernel."""
-    shop.wait_until_mirrored()
-    devices = " ".join(f"power-{node}" for node in shop.machines.nodes)
-    shop.cluster.run(f"pcsx stonith watchdog enable --softdog && pcsx stonith delete {devices}")
-    shop.machines.everywhere("sync")
-
-
 def describe_load() -> str:
     return f"load average {os.getloadavg()[0]:.1f}"
 
@@ -180,21 +172,17 @@ def measure_speed(shop: Shop, runs: int) -> list[Row]:
     ]
 
 
-def measure_downtime(shop: Shop, runs: int, plain_failover_s: float) -> list[Row]:
+def measure_downtime(shop: Shop, runs: int, plain_failover_s: float, goal_s: int) -> list[Row]:
     def lose(copy: int) -> float:
         return median(measure_pause_s(shop, shop.wait_until_mirrored()[copy]) for _ in range(runs))
 
     standby_pause_s = lose(STANDBY)
     failover_s = lose(PRIMARY)
 
-    fence_with_watchdogs(shop)
-    watchdog_s = lose(PRIMARY)
-
     return [
         Row("pause after losing the standby, s", standby_pause_s, "at most 6"),
         Row("failover without data=, s", plain_failover_s),
-        Row("  longer with data=, s", failover_s - plain_failover_s, "at most 3"),
-        Row("failover with data= and watchdog fencing, s", watchdog_s),
+        Row("  longer with data=, s", failover_s - plain_failover_s, f"at most {goal_s}"),
     ]
 
 
@@ -220,10 +208,14 @@ def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m tests.bench.data", description=__doc__)
     parser.add_argument("runs", type=int, nargs="?", default=3)
     parser.add_argument("--only-downtime", action="store_true")
+    parser.add_argument("--watchdog", action="store_true", help="fence with softdog, not with BMCs")
     options = parser.parse_args()
     runs = options.runs
 
     with volume_cluster("bench-data", profile="standard", has_write_cache=False) as cluster:
+        if options.watchdog:
+            cluster.fence_with_watchdogs()
+
         shop = Shop(cluster)
         shop.create("data=none")
         plain_failover_s = median(
@@ -237,7 +229,7 @@ def main() -> None:
         else:
             rows += add_volume_and_measure_memory(shop, runs)
             rows += measure_speed(shop, runs)
-        rows += measure_downtime(shop, runs, plain_failover_s)
+        rows += measure_downtime(shop, runs, plain_failover_s, goal_s=2 if options.watchdog else 3)
 
     print(tabulate(rows, ("", "median", "goal"), floatfmt=".2f"))
 
