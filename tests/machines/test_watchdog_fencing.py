@@ -37,6 +37,8 @@ while printf %s "${{HOSTNAME#n}}"; do read -t 0.2 -u 3; done >{SHARED_PORT}
 """
 """Writes its node's number every 0.2 s. Two copies would alternate in the shared output."""
 HANG_BRAIN = r"kill -STOP $(ss -xlpH src /run/pcsx/pcsx.sock | grep -oP 'pid=\K\d+')"
+FREEZE_KERNEL = "sleep 1; echo 0 >/proc/sys/kernel/panic; echo c >/proc/sysrq-trigger"
+"""After this panic, the kernel neither runs a timer nor reboots."""
 SIGNAL_DAEMON = "systemctl kill pcsx --signal"
 """Reaches all processes of the daemon, but not the program, which has its own unit."""
 
@@ -127,7 +129,7 @@ def expect_failover(cluster: EmulatedCluster, *, is_reset: bool) -> Iterator[int
         until(cluster.list_reset, PATIENCE_S, f"n{victim} is reset")
         print(f"n{victim} was reset after {time.monotonic() - began:.0f} s")
         assert holders(cluster) == before
-        assert "sysrq" not in cluster.read_console(victim), "it was not the watchdog"
+        assert "sysrq: Resetting" not in cluster.read_console(victim), "it was not the watchdog"
     until(lambda: holders(cluster) != before, PATIENCE_S, "the program fails over")
     successor = holders(cluster)[len(before)]
     print(f"n{successor} took over after {time.monotonic() - began:.0f} s")
@@ -150,18 +152,22 @@ def test_setup_arms_the_watchdogs_and_the_program_serves(cluster: EmulatedCluste
     assert f"```text\n{status}\n```" in (ROOT / "docs/configure/fencing.md").read_text()
 
 
-@pytest.mark.parametrize("fault", ["power cut", "hung daemon", "partition"])
+@pytest.mark.parametrize("fault", ["power cut", "hung daemon", "frozen kernel", "partition"])
 def test_program_fails_over_and_never_runs_twice(cluster: EmulatedCluster, fault: str):
-    with expect_failover(cluster, is_reset=fault != "power cut") as victim:
+    with expect_failover(cluster, is_reset=fault in ("hung daemon", "frozen kernel")) as victim:
         if fault == "power cut":
             cluster.power_off(victim)
         elif fault == "hung daemon":
             cluster.machines[victim].run(HANG_BRAIN)
+        elif fault == "frozen kernel":
+            cluster.machines[victim].run(f"systemd-run sh -c '{FREEZE_KERNEL}'")
         else:
             cluster.isolated.add(victim)
     before_rejoin = holders(cluster)
-    cluster.isolated.clear()
-    cluster.power_on(victim)
+    if fault == "partition":
+        cluster.isolated.clear()
+    else:
+        cluster.power_on(victim)
     await_rejoin(cluster, victim)
     assert holders(cluster) == before_rejoin
 

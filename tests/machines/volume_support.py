@@ -17,6 +17,7 @@ import copy
 import json
 import os
 import signal
+import subprocess
 import sys
 import tarfile
 from collections.abc import Iterable, Iterator
@@ -97,6 +98,32 @@ class DiskMachines(Machines):
         finally:
             stuck.unlink()
 
+    @contextlib.contextmanager
+    def without_network(self, nodes: Iterable[str]) -> Iterator[None]:
+        """Take the ports of *nodes* down at the same moment, as a switch that reboots does."""
+        ports = [f"tap{node[1:]}" for node in nodes]
+
+        def switch(state: str) -> None:
+            commands = "".join(f"link set {port} {state}\n" for port in ports)
+            subprocess.run(
+                ["ip", "-n", self.space, "-batch", "-"], input=commands, text=True, check=True
+            )
+
+        switch("down")
+        try:
+            yield
+        finally:
+            switch("up")
+
+    def list_reset(self) -> list[str]:
+        """Return the machines that softdog has reset. They hang until their power is cut."""
+
+        def was_reset(node: str) -> bool:
+            console = (self.folder(node) / "console").read_text(errors="replace")
+            return "softdog: Initiating" in console.rpartition("Startup finished")[2]
+
+        return list(filter(was_reset, self.nodes))
+
     def put(self, path: str, text: str, nodes: Iterable[str] = ()) -> None:
         """Write an executable file on all machines, or on those named, and flush it."""
         nodes = list(nodes) or self.nodes
@@ -175,6 +202,12 @@ class VolumeCluster(Cluster):
             )
         self.all_machines.everywhere("sync")
 
+    def fence_with_watchdogs(self) -> None:
+        """Replace the BMCs with the software watchdog of each machine's own kernel."""
+        devices = " ".join(f"power-{node}" for node in self.machines.nodes)
+        self.run(f"pcsx stonith watchdog enable --softdog && pcsx stonith delete {devices}")
+        self.machines.everywhere("sync")
+
     def _add_witness(self) -> None:
         self.run("systemctl enable --now pcsx-witness", WITNESS)
         token = self.run("pcsx witness token 2>/dev/null", WITNESS)
@@ -196,9 +229,10 @@ def volume_cluster(
     uses_ipv6: bool = False,
     profile: str = "vm",
     has_write_cache: bool = True,
+    packages: str = PACKAGES,
 ) -> Iterator[VolumeCluster]:
     """Yield a cluster that has fencing and no service."""
-    machines = DiskMachines(3, name, has_write_cache=has_write_cache)
+    machines = DiskMachines(3, name, has_write_cache=has_write_cache, packages=packages)
     with machines:
         cluster = VolumeCluster(machines, has_witness=has_witness)
         if not machines.kept:
