@@ -73,8 +73,11 @@ case $1 in
         done ;;
     stop)
         if is_running; then
+            patience=30
+            [ "${PCSX_KILL:-}" != 1 ] || patience=0  # the watchdog is about to fire
+
             kill "$pid"
-            exits_within 30 || kill -KILL "$pid"
+            exits_within $patience || kill -KILL "$pid"
             exits_within 100 || fail 1 "the checker (process $pid) did not exit"
         fi
         rm -f "$state" ;;

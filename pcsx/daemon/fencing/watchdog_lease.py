@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from enum import Enum, auto
 
-from pcsx.daemon.state.lease_times import KILL_LEAD_MS, STOP_LEAD_MS, LeaseTimes
+from pcsx.daemon.state.lease_times import GRACE_MS, LeaseTimes
 
 
 class LeaseState(Enum):
@@ -29,7 +29,7 @@ class WatchdogLease:
     def __init__(self) -> None:
         self.state = LeaseState.UNUSED
         self._last_feed_ms = 0
-        self._timeout_ms = 0
+        self._kill_after_feed_ms = 0
 
     @property
     def is_lost(self) -> bool:
@@ -45,20 +45,20 @@ class WatchdogLease:
     @property
     def ends_ms(self) -> int:
         """Return when the services must begin to stop, unless the lease is renewed."""
-        return self._last_feed_ms + self._timeout_ms - STOP_LEAD_MS
+        return self.kill_at_ms - GRACE_MS
 
     @property
     def kill_at_ms(self) -> int:
         """Return when the services that have not stopped are killed."""
-        return self._last_feed_ms + self._timeout_ms - KILL_LEAD_MS
+        return self._last_feed_ms + self._kill_after_feed_ms
 
     def advance(
         self, times: LeaseTimes, *, confirmed_ms: int, now_ms: int, is_quorate: bool
     ) -> None:
         """Renew the lease from the confirmation at *confirmed_ms*, or else lose it when it ends."""
-        self._timeout_ms = times.timeout_ms
+        self._kill_after_feed_ms = times.kill_after_feed_ms
         last_feed_ms = confirmed_ms + times.feed_ms
-        ends_ms = last_feed_ms + times.timeout_ms - STOP_LEAD_MS
+        ends_ms = last_feed_ms + times.kill_after_feed_ms - GRACE_MS
 
         # A confirmation that is too old for a feed does not postpone the reset. If it counted, the
         # services would get their SIGTERM too late.

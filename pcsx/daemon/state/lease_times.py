@@ -10,10 +10,11 @@ from typing import Final
 from pcsx.common.fencing_hardware import LATEST_RESET
 from pcsx.common.lean import dataclass
 
-STOP_LEAD_MS: Final = 2250
-"""This long before its watchdog would fire, a node gives up its lease and stops its services."""
-KILL_LEAD_MS: Final = 1750
-"""This long before its watchdog would fire, it kills those that have not stopped."""
+GRACE_MS: Final = 500
+"""When its lease runs out, a node gives its services this long to stop before it kills them."""
+KILL_LEAD: Final = 0.3
+"""The part of the watchdog's timeout that is left for the kills, unless the minimum is more."""
+KILL_LEAD_MS_MIN: Final = 1750
 AFTER_QUORUM_MS: Final = 1500
 """A watchdog fires at least this long after the time for which a node keeps quorum."""
 RESET_MARGIN: Final = 0.05
@@ -37,6 +38,11 @@ class LeaseTimes:
         # A short timeout must not end the lease before a new leader can have been elected.
         after_election_ms = self.keep_ms + AFTER_QUORUM_MS - self.timeout_ms
         return max(after_election_ms, least_feed_ms(self.keep_ms))
+
+    @property
+    def kill_after_feed_ms(self) -> int:
+        """Return the time from the last feed until the services that still run are killed."""
+        return self.timeout_ms - max(KILL_LEAD_MS_MIN, round(KILL_LEAD * self.timeout_ms))
 
     @property
     def wait_ms(self) -> int:

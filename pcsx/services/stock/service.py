@@ -99,7 +99,7 @@ _INERT: Final = (
     _stateless("ocf:heartbeat:ethmonitor", Provides.NOTHING),
     _stateless("ocf:heartbeat:portblock", Provides.NOTHING),
     _stateless("ocf:pacemaker:ping", Provides.NOTHING),
-    _stateless("ocf:pcsx:checker", Provides.NOTHING),
+    _stateless("ocf:pcsx:checker", Provides.NOTHING)._replace(is_killable=True),
     _stateless("ocf:pcsx:dummy", Provides.NOTHING),
 )
 _FOUND_BY_ID: Final = (

@@ -29,6 +29,12 @@ def test_services_stop_and_are_killed_before_the_watchdog_fires():
     assert advance(lease, 1000, 6250) is LeaseState.LOST
 
 
+def test_longer_timeout_leaves_more_time_for_the_kills():
+    lease = WatchdogLease()
+    advance(lease, 1000, 2000, times=LeaseTimes(keep_ms=16_000, timeout_ms=10_000))
+    assert lease.feed_until_ms + 10_000 - lease.kill_at_ms == 3000
+
+
 def test_feeding_resumes_only_once_the_services_have_stopped():
     lease = held()
     lease.on_services_stopped()

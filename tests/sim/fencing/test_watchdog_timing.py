@@ -62,12 +62,13 @@ def test_takeover_counts_from_the_power_cut_and_not_from_its_detection(count, on
 
 
 @LOSSES
-def test_loss_of_one_node_does_not_cost_the_others_their_leases(count, on_leader):
-    cluster = start(count)
+@pytest.mark.parametrize("timeout", ["3s", "8s", "30s"])
+def test_loss_of_one_node_does_not_cost_the_others_their_leases(count, on_leader, timeout):
+    cluster = start(count, options=(*AUTOMATIC, ("failure_timeout", timeout)))
     holder = place_service(cluster, on_leader=not on_leader)
     cluster.power_off(leader_of(cluster) if on_leader else min(cluster.machines.keys() - {holder}))
 
-    cluster.run(12_000)
+    cluster.run(3000 * int(timeout.removesuffix("s")))
 
     assert not [line for line in cluster.trace if "lease has ended" in line]
 
