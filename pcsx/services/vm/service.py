@@ -25,7 +25,6 @@ _BUNDLED: Final = ServiceAgent(
     replaces=_STOCK.name,
     is_guest=True,
     limits_own_calls=True,
-    updated_parameter="definition",
 )
 
 SERVICE: Final = ServiceDescription(
