@@ -567,11 +567,15 @@ class Shutdown(MemberPart):
 
         self._set_stop_deadline(now.ms)
         why = f"the other nodes have rejected this node: {reason}"
-        if kind == "FENCED":  # the services may be running elsewhere, as after a pause
-            stops = self._stop_by_force(why, now.ms, self._all_probes(), frozenset(), now)
-        else:
-            stops = self._stop_all(why, now)
-        return [note, *stops]
+        if kind != "FENCED":
+            return [note, *self._stop_all(why, now)]
+
+        # The services may be running elsewhere already, as after a pause of this machine.
+        probes = self._all_probes()
+        running = {*self._local.executor.active, *(order.resource for order in probes)}
+        if all(map(self._cluster_state.is_duplicable, running)):
+            return [note, *self._stop_all(why, now)]
+        return [note, *self._stop_by_force(why, now.ms, probes, frozenset(), now)]
 
     def all_stopped(self, failed: tuple[str, ...], now: Now) -> list[Effect]:
         """Continue after all resources were stopped. Those in *failed* may still be running."""
