@@ -66,7 +66,7 @@ class Session:
         self.cluster.boot()
         self.cluster.until(self.cluster.at_rest, 40_000)
         Path("cluster.crm").write_text(CONFIGURATION)
-        self.run("apply cluster.crm --wait=60")
+        self.run("apply cluster.crm --owner=site --wait=60")
         return self.cluster
 
     def run(self, *lines: str) -> None:
@@ -168,9 +168,9 @@ def edits(session: Session) -> None:
     Path("less.crm").write_text(kept)
     Path("wrong.crm").write_text("primitive mail\n\nlocation l\n")
     session.run(
-        "apply more.crm --wait=60",
-        "apply less.crm --prune --wait=60",
-        "apply wrong.crm",
+        "apply more.crm --owner=site --wait=60",
+        "apply less.crm --owner=site --prune --wait=60",
+        "apply wrong.crm --owner=site",
         "resource move mail n2 --wait=60",
         "undo --wait=60",
         "redo --wait=60",

@@ -242,6 +242,7 @@ class Surroundings:
             return results[0]
 
         return SimpleNamespace(
+            resource="volume",
             handler="fence-peer",
             observe=lambda: drbd.devices[id].state() if id in drbd.devices else MirrorState(),
             device=lambda: "",

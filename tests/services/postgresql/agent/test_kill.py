@@ -11,6 +11,7 @@ import pytest
 from pcsx.services.ocf.call import FAILED, NOT_RUNNING, OK
 from pcsx.services.ocf.kill import list_processes
 from tests.services.postgresql.agent.real_node import PostgresqlNode, node
+from tests.waiting import until
 
 __all__ = ["node"]
 pytestmark = pytest.mark.gate
@@ -26,6 +27,9 @@ def test_frozen_primary_is_killed_and_recovers_its_commits(node: PostgresqlNode)
 
     assert node.kill().returncode == OK
     assert not pids & {process.pid for process in list_processes()}
+
+    # PostgreSQL takes a zombie for the owner of its lock files, and a container reaps them late.
+    until(lambda: not any(os.path.exists(f"/proc/{pid}") for pid in pids), 30, "no zombies")
 
     assert node.call("monitor").returncode == NOT_RUNNING
     assert node.attribute("score") == ""
