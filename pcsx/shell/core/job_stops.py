@@ -13,7 +13,7 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple, TypeGuard
 
 from pcsx.cib.changes.authors import is_agent
 from pcsx.cib.document import Cib
@@ -63,14 +63,12 @@ def bound_to_calling_job(
     A change with *undo_s* is temporary already, and ends with its command.
     """
     source = run.source
-    if not source.live or run.flag("dry-run") or undo_s is not None:
+    if not _is_daemon(source) or run.flag("dry-run") or undo_s is not None:
         yield BoundChange(new, undo_s)
         return
 
-    # A command on a file must not wait for the network's modules.
-    from pcsx.shell.sources.live import LiveSource
-
-    if not isinstance(source, LiveSource) or (caller := _find_calling_run(source)) is None:
+    caller = _find_calling_run(source)
+    if caller is None:
         yield BoundChange(new)
         return
 
@@ -96,6 +94,11 @@ def bound_to_calling_job(
 
     _record_stop(source, caller, until_s=int(time.time() + limit_s))
     run.note(f"This change is undone when the run of {caller.job} ends, or after {limit_s:g} s.")
+
+
+def _is_daemon(source: object) -> TypeGuard[LiveSource]:
+    # A command on a file must not wait for the network's modules, which that class imports.
+    return getattr(source, "is_daemon", False)
 
 
 def _find_calling_run(source: LiveSource) -> _CallingRun | None:

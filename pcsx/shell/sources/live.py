@@ -113,6 +113,7 @@ class LiveSource:
     """
 
     live = True
+    is_daemon = True
     old_schema = ""
     doubt = ""
 
