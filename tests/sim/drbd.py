@@ -57,6 +57,11 @@ class Device:
     resync_ends_ms: int | None = None
     is_suspended: bool = False
 
+    @property
+    def has_unsent_blocks(self) -> bool:
+        has_crashed = self.backing.was_primary and not self.is_primary
+        return has_crashed or self.backing.peers_generation is not None
+
     def state(self) -> MirrorState:
         is_connected = self.peer is not None
         return MirrorState(
@@ -143,12 +148,14 @@ class Drbd:
 
     def demote(self, device: Device) -> None:
         device.is_primary = False
-        device.backing.was_primary = False
+        if device.disk is not DiskState.MISSING:
+            device.backing.was_primary = False
 
     def resume(self, device: Device) -> None:
         if device.is_suspended:
             device.is_suspended = False
-            self._begin_generation(device)
+            if device.disk is not DiskState.MISSING:
+                self._begin_generation(device)
 
     def fail_disk(self, device: Device) -> None:
         """Detach the disk after an I/O error. The peer goes on without calling its handler."""

@@ -15,10 +15,10 @@ from pcsx.daemon.requests.tools import facts_of
 from pcsx.protocol import Tool
 from pcsx.services.filesystem.probe import WriteProbe, WriteState
 from pcsx.services.ocf import tools
-from pcsx.services.ocf.call import ActionFailed
+from pcsx.services.ocf.call import FAILED, OK, ActionFailed
 from pcsx.services.volume import agent
 from pcsx.services.volume.agent.mounts import Space
-from pcsx.services.volume.decisions import LocalCopy, MirrorState
+from pcsx.services.volume.decisions import DiskState, LocalCopy, MirrorState
 from pcsx.tools.call import ToolCall, answer
 from pcsx.tools.exits import DISCONNECTED
 from tests.sim.drbd import BackingDisk
@@ -40,13 +40,15 @@ _MODULES: Final = [
 
 @dataclass
 class VolumeFiles:
-    """One machine's files. A power cut erases `run` and `mounts`."""
+    """One machine's files. A power cut erases `run`, `mounts` and `cleanup`."""
 
     local: LocalCopy = field(default_factory=LocalCopy)
     backing: BackingDisk = field(default_factory=BackingDisk)
     set_aside: list[BackingDisk] = field(default_factory=list)
     run: dict[str, str] = field(default_factory=dict)
     mounts: list[str] = field(default_factory=list)
+    cleanup: dict[str, str] | None = None
+    """The variables of the stop that is running in the background after a kill."""
 
 
 class Surroundings:
@@ -97,6 +99,7 @@ class Surroundings:
                 mount_points=lambda device: files.mounts,
                 measure=lambda root: Space(SIZE, SIZE, 100),
                 unmount_all=self._unmount,
+                end_users=self._work,
             ),
             "time": SimpleNamespace(
                 time=lambda: _EPOCH_S + self._cluster.now_ms / 1000,
@@ -108,9 +111,28 @@ class Surroundings:
             "create_token": self._volumes.create_token,
             "print_exit_reason": self._note_exit_reason,
             "_time_limit": self._time_limit,
+            "run_killable": self._run_killable,
             "move_in": self._work,
             **dict.fromkeys(_WITHOUT_EFFECT, lambda *_, **__: None),
         }
+
+    def _run_killable(self, action: str, perform, kill) -> int:
+        """Stand in for the function of that name, which locks a file and forks."""
+        files = self._files
+        if action != "stop" or self._env.get("PCSX_KILL") != "1":
+            while files.cleanup is not None and files.cleanup is not self._env:
+                self._program.sleep(50)
+            return perform(action)
+
+        try:
+            kill()
+        except ActionFailed as failure:
+            self._note_exit_reason(failure)
+            return FAILED
+
+        if files.cleanup is None:
+            self._volumes.clean_up(self._machine, self._env)
+        return OK
 
     def _work(self, *_: object) -> None:
         self._program.sleep(self._volumes.chance.choice((5, 5, 5, 20, 300)))
@@ -259,6 +281,12 @@ class Surroundings:
             demote=step(lambda: drbd.demote(drbd.devices[id])),
             resume_writes=step(lambda: drbd.resume(drbd.devices[id])),
             take_down=step(lambda: drbd.remove(id)),
+            has_unsent_blocks=lambda: drbd.devices[id].has_unsent_blocks,
+            kill_handlers=lambda: self._volumes.kill_handlers(id),
+            suspend_writes=lambda: setattr(drbd.devices[id], "is_suspended", True),
+            has_disk_requests=lambda: False,
+            force_detach=step(lambda: drbd.devices[id].set_disk(DiskState.MISSING)),
+            is_diskless=lambda: drbd.devices[id].disk is DiskState.MISSING,
         )
 
 

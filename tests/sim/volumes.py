@@ -15,6 +15,7 @@ from pcsx.agents.types import Exit
 from pcsx.daemon.requests.tools import facts_of
 from pcsx.protocol import Tool
 from pcsx.services.ocf.call import OK
+from pcsx.services.ocf.kill import CLEANUP_S
 from pcsx.services.volume.agent import actions, fence_peer
 from pcsx.services.volume.agent.promotion import PEER_IS_STALE
 from pcsx.services.volume.decisions import DiskState
@@ -84,7 +85,7 @@ class Volumes(AgentModel):
         self.longest_pause_ms = 0
         self.has_lost_disk = False
         self._handler_env: dict[int, dict[str, str]] = {}
-        self._power_cuts: dict[int, int] = defaultdict(int)
+        self._handler_kills: dict[int, int] = defaultdict(int)
 
         cluster.agent_models.insert(0, self)
         cluster.judge.exclusive.add(SERVICE)
@@ -98,10 +99,11 @@ class Volumes(AgentModel):
     # The agent
 
     def power_off(self, machine: Machine) -> None:
-        self._power_cuts[machine.id] += 1
+        self.kill_handlers(machine.id)
         self.drbd.remove(machine.id)
         self.files[machine.id].run.clear()
         self.files[machine.id].mounts.clear()
+        self.files[machine.id].cleanup = None
 
     def take_over(self, call: AgentCall, finish: Callable[[Exit], None]) -> bool:
         if call.resource != AGENT or call.action == "meta-data":
@@ -134,14 +136,29 @@ class Volumes(AgentModel):
             on_exit(True)
             return
 
-        power_cuts = self._power_cuts[id]
+        kills = self._handler_kills[id]
         self._run(
             self.cluster.machines[id],
             fence_peer.ACTION,
             self._handler_env[id],
-            lambda: self._power_cuts[id] == power_cuts,
+            lambda: self._handler_kills[id] == kills,
             lambda code, _: on_exit(code == fence_peer.PEER_IS_OUTDATED),
         )
+
+    def kill_handlers(self, id: int) -> None:
+        self._handler_kills[id] += 1
+
+    def clean_up(self, machine: Machine, env: dict[str, str]) -> None:
+        """Run the ordinary stop after a kill. It outlives the daemon, but has a time limit."""
+        files = self.files[machine.id]
+        files.cleanup = own_env = {**env, "PCSX_KILL": ""}
+
+        def end(*_: object) -> None:
+            if files.cleanup is own_env:
+                files.cleanup = None
+
+        self.cluster.at(1000 * CLEANUP_S, end)
+        self._run(machine, "stop", own_env, lambda: files.cleanup is own_env, end)
 
     def _run(self, machine: Machine, action: str, env, is_alive, on_exit) -> None:
         def body() -> None:
