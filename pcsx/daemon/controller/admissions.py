@@ -132,6 +132,11 @@ class Admissions:
         if any(host.history.may_run(name) for host in nodes.values()):
             return False
 
+        # A refresh erases the history of a service that is still running, but not its claim.
+        claimed = (claim.resource for claim in state.ledger.claims if claim.node == id)
+        if any(node.history.newest(resource) is None for resource in claimed):
+            return False
+
         # End the boot only if the controller is idle, the end is already proposed, or all members
         # are shutting down. Otherwise the connection may start again before the end is committed.
         return (

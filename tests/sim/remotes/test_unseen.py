@@ -121,7 +121,7 @@ def test_a_drained_node_is_used_again_without_a_failure() -> None:
 
 
 @pytest.mark.parametrize(
-    "doubt", [None, "connection active", "start ordered", "status forgotten", "lost"]
+    "doubt", [None, "connection active", "start ordered", "status forgotten", "lost", "claimed"]
 )
 def test_a_boot_ends_only_if_the_node_is_known_to_be_empty(doubt: str | None) -> None:
     timed = served()
@@ -131,6 +131,9 @@ def test_a_boot_ends_only_if_the_node_is_known_to_be_empty(doubt: str | None) ->
     node.present = False
     node.why = ReachReason.SILENCE if doubt == "lost" else ReachReason.HEARD
     node.history.forget("")
+    if doubt != "claimed":
+        for claim in list(cluster.ledger.claims):
+            cluster.ledger.claims.release(claim)
     if doubt != "connection active":
         for host in cluster.node_table.nodes.values():
             host.history.forget("n4")
