@@ -138,16 +138,14 @@ def test_primary_that_cannot_be_stopped_on_a_remote_node_stays_the_only_one(
 
 @matrix()
 def test_watchdog_of_a_lost_node_is_given_its_own_timeout(mixed: MixedCluster, is_dc_new: bool):
-    """n2 has the default of 10 s, and the others have 6 s. The watchdogs are plain files."""
+    """n2 has a timeout of 10 s, and the others have 6 s. The watchdogs are plain files."""
     mixed.installed |= dict.fromkeys(("n1", "n3") if is_dc_new else ("n2",), HERE)
     mixed.nodes.daemon_variables["PCSX_TEST_WATCHDOG"] = "1"
     for name in NODES:
         watchdog = mixed.dir / f"watchdog-{name}"
         watchdog.touch()
         mixed.nodes.daemon_variables["PCSX_WATCHDOG"] = str(watchdog)
-        mixed.nodes.daemon_variables.pop("PCSX_WATCHDOG_TIMEOUT", None)
-        if name != "n2":
-            mixed.nodes.daemon_variables["PCSX_WATCHDOG_TIMEOUT"] = "6"
+        mixed.nodes.daemon_variables["PCSX_WATCHDOG_TIMEOUT"] = "10" if name == "n2" else "6"
         mixed.start_daemon(name)
     mixed.wait(lambda: all(os.path.exists(mixed[name].socket) for name in NODES), "sockets")
 

@@ -1250,14 +1250,14 @@ class Executor:
     def _stop_all(self, event: StopAll, now: Now) -> list[ExecutorEffect]:
         effects: list[ExecutorEffect] = []
         if self._stopping is None:
-            self._stopping = Stopping(event)
+            self._stopping = Stopping(event, now.ms)
             text = f"stopping all resources that might be running here: {event.why}"
             effects += [Note("executor", text), *self._abandon(event.why)]
         else:
             # The stops are already running or done. If they are done, `AllStopped` is sent again.
             if self._stopping.is_finished:
                 effects.append(Note("executor", f"stopping all resources: {event.why}"))
-            self._stopping.extend(event)
+            self._stopping.extend(event, now.ms)
 
         for order in event.unprobed:
             if order.resource not in self._stopping.probed:

@@ -12,16 +12,19 @@ from dataclasses import replace
 
 from pcsx.agents.invoke import is_killable
 from pcsx.daemon.executor.port import StopAll
+from pcsx.daemon.state.lease_times import GRACE_MS
 from pcsx.daemon.state.records import ActionOrder
-from pcsx.services.catalog import ADDRESS_AGENTS
+from pcsx.services.catalog import ADDRESS_AGENTS, VOLUME_AGENTS
 from pcsx.values import earlier
 
 
 class Stopping:
     """The progress of one `StopAll`."""
 
-    def __init__(self, event: StopAll) -> None:
+    def __init__(self, event: StopAll, now_ms: int) -> None:
         self.event = event
+        self._forced_ms = now_ms
+        """Since when there is a time to kill, if there is one."""
         self.probed: set[str] = set()
         """The resources whose probe has been queued."""
         self.tried: set[str] = set()
@@ -30,9 +33,12 @@ class Stopping:
         """The resources whose killing stop has been queued."""
         self.is_finished = False
 
-    def extend(self, event: StopAll) -> None:
+    def extend(self, event: StopAll, now_ms: int) -> None:
         """Add a later `StopAll`, which can spare less and kill sooner."""
         first = self.event
+        if first.kill_at_ms is None:
+            self._forced_ms = now_ms
+
         self.event = replace(
             first,
             before=event.before if first.before is None else first.before,
@@ -51,6 +57,11 @@ class Stopping:
         name = order.resource
         if kill_at_ms is None or name in self.killed or name in self.event.spared:
             return None
+
+        # A volume's kill takes the longest, and must end before the watchdog fires. Its users gain
+        # nothing from a wait, because a primary that is cut off has suspended its writes.
+        if order.agent in VOLUME_AGENTS:
+            return min(kill_at_ms, self._forced_ms + GRACE_MS)
         return kill_at_ms if is_killable(order.agent) else None
 
     def ready_to_stop(

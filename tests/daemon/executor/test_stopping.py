@@ -62,6 +62,17 @@ def test_slow_stop_is_replaced_by_a_kill_without_waiting_for_it():
     assert rig.end(slow_stop, None, signal=9) == [AllStopped(())]
 
 
+def test_volume_is_killed_before_the_other_services():
+    rig = rig_with(data=("ocf", "pcsx", "volume"), web=UNIT)
+    stop_all(rig, ("web", "data"))
+    assert calls(rig) == ["web"]
+    assert rig.executor.deadline_ms < KILL_AT_MS - 1000
+
+    rig.tick_at(rig.executor.deadline_ms)
+    assert calls(rig) == ["data!"]
+    assert rig.executor.deadline_ms == KILL_AT_MS
+
+
 def test_kill_ignores_the_order_and_spares_agents_that_cannot_kill():
     rig = rig_with(disk=AGENT, box=CONTAINER, top=AGENT)
     stop_all(rig, ("top", "box"), ("box", "disk"))
