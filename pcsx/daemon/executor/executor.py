@@ -88,7 +88,7 @@ from pcsx.daemon.state.records import STARTS, ActionOrder, OpRecord, OrderId
 from pcsx.pe.probing.reprobe_scopes import PARTING, PURPOSE, SEARCH
 from pcsx.pe.transition import MOVES
 from pcsx.ring.port import Note, Priority
-from pcsx.services.catalog import ADDRESS_AGENTS, LOCK_MANAGERS, SELF_LIMITING_AGENTS
+from pcsx.services.catalog import ADDRESS_AGENTS, LOCK_MANAGERS, SELF_LIMITING_AGENTS, VOLUME_AGENTS
 from pcsx.values import Now, Tick, count_of, earlier, parse_bool
 
 __all__ = [
@@ -669,9 +669,7 @@ class Executor:
     def _spawn(self, operation: _Operation, invocation: Invocation) -> Spawn:
         operation.child = next(self._children)
         self._by_child[operation.child] = operation.order.resource
-        # These agents are short, leave no process behind, and are part of every failover.
-        # A kill that had to wait for a busy processor would get the machine reset.
-        if operation.order.agent[2] in ADDRESS_AGENTS or operation.is_kill:
+        if _is_urgent(operation):
             invocation = replace(invocation, is_urgent=True)
         return Spawn(operation.child, invocation)
 
@@ -1384,6 +1382,18 @@ class Executor:
         )
         self._calls += 1
         self._enqueue(order.resource, _Operation(order, self._calls, now.ms, is_kill=is_kill))
+
+
+def _is_urgent(operation: _Operation) -> bool:
+    """Return whether *operation* runs at the daemon's priority, which no service may inherit."""
+    # A kill that had to wait for a busy processor would get the machine reset.
+    if operation.is_kill:
+        return True
+
+    # The rest of a failover waits for these.
+    order = operation.order
+    is_storage_start = order.agent in VOLUME_AGENTS and order.task in STARTS
+    return is_storage_start or order.agent[2] in ADDRESS_AGENTS
 
 
 def _as_in_flight(name: str, operation: _Operation, now: Now, *, waiting: bool) -> InFlight:

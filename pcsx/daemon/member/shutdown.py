@@ -23,6 +23,7 @@ from typing import Final
 
 from pcsx.cib import Cib
 from pcsx.cib.properties.cluster_options import QuorumPolicy, cluster_options
+from pcsx.cib.resources.health_checks import CHECKER
 from pcsx.cib.resources.left_alone import instances_of, left_alone, nodes_left_alone
 from pcsx.cib.resources.stop_time import StopRules, needed_by, stop_rules_of, with_removed
 from pcsx.daemon.effects import Effect, LeftRing, ResetMachine, SendToHeart
@@ -481,8 +482,14 @@ class Shutdown(MemberPart):
 
         self._state_writer.set_stops_resources(True)
         probes = self._all_probes()
+        spared = self._keep_duplicable(probes)
+
+        # The checker is no service, and starting it again would delay the return of the services.
+        if not self._must_exit:
+            spared |= instances_of({CHECKER}, self._local.executor.active)
+
         why = "the watchdog's lease has ended"
-        return self._stop_by_force(why, lost.kill_at_ms, probes, self._keep_duplicable(probes), now)
+        return self._stop_by_force(why, lost.kill_at_ms, probes, spared, now)
 
     def _all_probes(self) -> tuple[ActionOrder, ...]:
         """Return probes for all that may be running here unnoticed, also if started by hand."""

@@ -25,6 +25,10 @@ MONITORED = """
   </primitive>
   <primitive id="web" class="ocf" provider="pcsx" type="dummy"/>
 </group>"""
+CHECKERS = """
+<clone id="pcsx-checks">
+  <primitive id="pcsx-checker" class="ocf" provider="pcsx" type="dummy"/>
+</clone>"""
 
 
 def reboot_switch(cluster: Cluster, outage_ms: int) -> None:
@@ -63,6 +67,21 @@ def test_service_returns_to_its_node_after_an_outage_of_the_network(outage_ms):
     assert cluster.active("db") == home
     assert [machine.boots for machine in cluster.machines.values()] == boots
     assert powered_off(cluster) == []
+
+
+def test_checker_keeps_running_through_an_outage():
+    cluster = start(resources=MONITORED + CHECKERS)
+    cluster.until(lambda: len(cluster.active("pcsx-checker")) == 3, 5000)
+    known = len(cluster.trace)
+
+    reboot_switch(cluster, 15_000)
+    cluster.run(5000)
+
+    calls = [line for line in cluster.trace[known:] if " stop ok " in line]
+    assert any("db stop" in line for line in calls)
+    assert not any("pcsx-checker" in line for line in calls)
+    assert cluster.active("db")
+    assert len(cluster.active("pcsx-checker")) == 3
 
 
 def test_slow_service_is_killed_so_that_its_node_stays_up():
