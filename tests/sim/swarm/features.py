@@ -99,7 +99,6 @@ FEATURES: Final = (
     Feature("watchdog", share=0.08, arguments={"watchdog_ms": 5000}, needs_power_on=True),
     Feature("discovered-watchdog", share=0.5, needs=(("watchdog-fencing",),),
             properties={"arm-watchdog": "hardware"}, before_boot=set_up.discover_watchdogs),
-    Feature("killable", share=0.5, needs=(("watchdog-fencing",),), rewrite=_run_db_in_container),
     Feature("unarmed-watchdog", share=0.5, needs=(("watchdog",), ("no-fencing", *DEVICE)),
             before_boot=set_up.discover_watchdogs),
     Feature("automatic-watchdog", share=0.5, needs=(("watchdog",),),
@@ -124,6 +123,8 @@ FEATURES: Final = (
             resources=volumes.RESOURCES, constraints=volumes.CONSTRAINTS,
             before_boot=volumes.add_volume, recovery_ms=volumes.RECOVERY_MS),
     Feature("monitor", share=0.5, rewrite=xml.with_monitor),
+    # This follows the other rewrites of `db`, which look for its usual agent.
+    Feature("killable", share=0.5, needs=(("watchdog-fencing",),), rewrite=_run_db_in_container),
     Feature("migration", share=0.12, needs=(TWO_OR_MORE, _MOVES), evidence="migrate_to",
             meta={"db": {"allow-migrate": "true"}}),
     Feature("stay", share=0.5, needs=(("migration_fails",),), evidence="migration_fails",
