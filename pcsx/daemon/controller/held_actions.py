@@ -93,7 +93,13 @@ class HeldActions:
 
     def forget_probes(self) -> None:
         """Forget the probes, whose orders may have been lost."""
-        self._probes.clear()
+        # A reconnection changes the membership itself. If its answer were ignored, the scheduler
+        # could disconnect the node before another probe, and this would repeat without end.
+        self._probes = {
+            key: probe
+            for key, probe in self._probes.items()
+            if probe.wanted.reconnects and probe.order is not None
+        }
 
     def record_answer(self, order: OrderId, *, is_declined: bool = False) -> None:
         """Record that *order* has been answered, if it is one of the probes."""
