@@ -299,4 +299,7 @@ def relocate_copy(scene: Scene) -> None:
 
 def delete_record(scene: Scene) -> None:
     """Delete the record, as an administrator who tidies up might."""
-    scene.ask(Tool("crm_attribute", (*_RECORD, "--delete")))
+    # Without the record and one copy, nothing shows that the other is current, so it is not used.
+    volumes = volumes_of(scene.cluster)
+    if volumes.is_mirrored() or not volumes.has_lost_disk:
+        scene.ask(Tool("crm_attribute", (*_RECORD, "--delete")))
