@@ -229,13 +229,16 @@ class Ours(Servers):
         cluster.form(power=False)
         # The nodes share a kernel, so each would throttle its operations by the load of all.
         self.first.spawn(f"{PCSX} property set load-threshold=100000%", "property.log")
-        cluster.fencing()
+        self.enable_fencing(cluster)
         cluster.pcsx(
             f"recipe run postgresql id=db ip={SERVICE} prefix=24 nic=eth0 data={PLACE}/data "
             f"{self.more_values} --wait"
         )
         sql = "ALTER ROLE postgres PASSWORD 'secret'"
         self.first.run(f'cd /; runuser -u postgres -- {PSQL} -c "{sql}"')
+
+    def enable_fencing(self, cluster: Cluster) -> None:
+        cluster.fencing()
 
     def switch(self, old: Machine, new: Machine) -> None:
         old.spawn(f"{PCSX} resource move db {new.name} --promoted", "switch.log")
