@@ -339,6 +339,17 @@ class ForgetStart:
 
 
 @dataclass(frozen=True, slots=True)
+class GuardUnits:
+    """Give exactly these systemd *units* a start guard. Anybody can still start the *lifted* ones.
+
+    There is no answer.
+    """
+
+    units: frozenset[str]
+    lifted: frozenset[str]
+
+
+@dataclass(frozen=True, slots=True)
 class SaveAttributes:
     """Store *text* for the daemon's next run, until the machine reboots. Empty: delete it."""
 
@@ -537,6 +548,7 @@ Effect = (
     | StoreRemote
     | ServeContainer
     | ForgetStart
+    | GuardUnits
     | SaveAttributes
     | LeaveContainer
     | RemoteRequest

@@ -35,6 +35,7 @@ from pcsx.daemon.effects import (
     DistrustLog,
     Effect,
     ExitDaemon,
+    GuardUnits,
     InspectHardware,
     LeftRing,
     NotifyServiceManager,
@@ -630,7 +631,10 @@ class LifeCycle:
                 ]
             return effects + self._exit_if_terminated()
 
-        return [DiscardClusterState(self.owners.number(on_discarded), self.cluster)]
+        return [
+            GuardUnits(frozenset(), lifted=frozenset()),
+            DiscardClusterState(self.owners.number(on_discarded), self.cluster),
+        ]
 
     def _answer_stops(self) -> list[Effect]:
         answers = self._stop_waiters

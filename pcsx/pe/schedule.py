@@ -75,7 +75,7 @@ def _place(work: WorkingSet) -> None:
 def _decide(work: WorkingSet, busy: Collection[tuple[str, str]]) -> Transition:
     awaiting_removal = _prepare(work)
     reprobe_targets = reprobes.due_reprobes(work)
-    surplus = find_surplus_copies(work)
+    surplus = find_surplus_copies(work, unverified={target.rsc for target in reprobe_targets})
     unfinished = list(unfinished_migrations.find(work))
 
     # Choose the nodes.

@@ -134,6 +134,7 @@ DATABASE_AGENTS: Final = _select(lambda agent: agent.is_database)
 AGENTS_WITH_PEERS: Final = _select(lambda agent: agent.connects_by_node_name)
 SELF_LIMITING_AGENTS: Final = _select(lambda agent: agent.limits_own_calls)
 KILLABLE_AGENTS: Final = _select(lambda agent: agent.is_killable)
+KILLED_COPY_AGENTS: Final = _select(lambda agent: agent.kills_extra_copies)
 KILL_PARAMETERS: Final = {
     agent.key: agent.kill_parameter for agent in AGENTS if agent.kill_parameter
 }

@@ -10,6 +10,9 @@ UNAVAILABLE: Final = 75
 UNPROVABLE: Final = 76
 """Results of an address mover's `validate-all`: its API is down, or it has no way to check."""
 
+EXTRA_COPY: Final = "pcsx_extra_copy"
+"""The meta attribute of a stop that kills a copy which a probe has found on a second node."""
+
 
 class Provides(Enum):
     """What a resource gives to those that start after it.
@@ -91,6 +94,8 @@ class ServiceAgent(NamedTuple):
     """Whether it has time limits of its own, so that a timeout shows that the host has stalled."""
     is_killable: bool = False
     """Whether its `stop` can end the service at once. It does so if `PCSX_KILL` is 1."""
+    kills_extra_copies: bool = False
+    """Whether a copy that somebody has started on a second node is ended, and not only reported."""
     kill_parameter: str = ""
     """The parameter that makes a stock agent do that."""
     runs_command: bool = False

@@ -25,6 +25,8 @@ pytestmark = [
 
 UNITS = {
     "calm": "[Service]\nExecStart=/bin/sleep 1000000\n",
+    "guarded": "[Service]\nExecStart=/bin/sleep 1000000\n",
+    "wanting": "[Unit]\nWants=guarded.service\n[Service]\nExecStart=/bin/sleep 1000000\n",
     "broken": "[Service]\nType=notify\nExecStart=/bin/false\n",
     "slow": "[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=/bin/sleep 60\n",
     "pcsx": f"""[Service]
@@ -139,6 +141,31 @@ def test_a_unit_stopped_by_hand_is_noticed_at_once(node: Node, figure: Callable[
     until(lambda: node.state("calm") == "active", 20, "it runs again")
 
 
+@pytest.mark.gate
+def test_unit_starts_by_hand_only_in_maintenance_or_after_its_deletion(node: Node):
+    def start_by_hand() -> str:
+        assert node.run("systemctl restart guarded wanting").returncode == 0
+        return node.state("guarded")
+
+    node.pcsx("resource create guarded systemd:guarded --wait=30")
+    assert start_by_hand() == "active"
+
+    node.pcsx("resource disable guarded --wait=30")
+    assert start_by_hand() == "inactive"
+    assert "only the pcsx cluster starts it" in node.run("systemctl status guarded").stdout
+
+    node.pcsx("maintenance on")
+    assert start_by_hand() == "active"
+    node.run("systemctl stop guarded")
+    node.pcsx("maintenance off --wait=30")
+    assert start_by_hand() == "inactive"
+
+    node.pcsx("resource delete guarded")
+    assert start_by_hand() == "active"
+    until(lambda: "pcsx-guard" not in node.run("systemctl cat guarded").stdout, 20, "no guard")
+    node.run("systemctl stop guarded wanting")
+
+
 def test_a_unit_that_fails_is_a_failed_start_with_systemds_reason(node: Node):
     node.pcsx("resource create broken systemd:broken --wait=30", check=False)
     shown = node.pcsx("resource trace show broken start")
@@ -164,7 +191,7 @@ def test_a_check_finds_a_missing_unit_and_asks_nginx(node: Node):
     assert checked.returncode == 1
     assert "none cannot start on n1: the unit none.service is not installed" in checked.stderr
     assert 'www cannot start on n1: [emerg] unknown directive "evnts"' in checked.stderr
-    assert "systemd also starts nginx.service at boot" in checked.stderr
+    assert "at boot" not in checked.stderr  # its start guard prevents that
     node.pcsx("resource delete none")
     node.pcsx("cluster check")
     node.pcsx("resource delete www")

@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from pcsx import __version__
+from pcsx.common.start_guards import GUARD_FILE
 from pcsx.shell.install import installing
 
 ROOT = Path(__file__).parents[2]
@@ -109,3 +110,13 @@ def test_the_example_settings_are_the_defaults():
     for name in Settings.__dataclass_fields__:
         if name not in examples:
             assert getattr(read, name) == getattr(Settings(), name), name
+
+
+def test_removal_lifts_the_start_guards_and_keeps_other_drop_ins(tmp_path: Path):
+    drop_ins = tmp_path / "etc/systemd/system/shop.service.d"
+    drop_ins.mkdir(parents=True)
+    for name in (GUARD_FILE, "override.conf"):
+        (drop_ins / name).touch()
+
+    assert installing.remove([], tmp_path, COMMAND) == [drop_ins / GUARD_FILE]
+    assert [path.name for path in drop_ins.iterdir()] == ["override.conf"]

@@ -74,6 +74,9 @@ case $2 in
     start)
         startable || { exit_reason "$unit cannot be started: its unit file is $state"; exit 5; }
         add_dropin || { exit_reason "cannot write $dropin"; exit 1; }
+        # The daemon revokes this permit once the unit has stopped (common/start_guards.py).
+        [ ! -f "/etc/systemd/system/$unit.d/zz-pcsx-guard.conf" ] ||
+            install -D -m 644 /dev/null "/run/pcsx/started-by-the-cluster/$unit"
         systemctl start -- "$unit" || { exit_reason "$unit did not start"; exit 1; }
         wait_until_settled
         [ "$active" = active ] || { exit_reason "$unit is $active"; exit 1; } ;;

@@ -88,7 +88,14 @@ from pcsx.daemon.state.records import STARTS, ActionOrder, OpRecord, OrderId
 from pcsx.pe.probing.reprobe_scopes import PARTING, PURPOSE, SEARCH
 from pcsx.pe.transition import MOVES
 from pcsx.ring.port import Note, Priority
-from pcsx.services.catalog import ADDRESS_AGENTS, LOCK_MANAGERS, SELF_LIMITING_AGENTS, VOLUME_AGENTS
+from pcsx.services.catalog import (
+    ADDRESS_AGENTS,
+    KILLED_COPY_AGENTS,
+    LOCK_MANAGERS,
+    SELF_LIMITING_AGENTS,
+    VOLUME_AGENTS,
+)
+from pcsx.services.model import EXTRA_COPY
 from pcsx.values import Now, Tick, count_of, earlier, parse_bool
 
 __all__ = [
@@ -180,6 +187,8 @@ class _Operation:
     """Whether the executor killed it, because all resources here must stop."""
     is_kill: bool = False
     """Whether it is a stop that kills its resource."""
+    has_found_copy: bool = False
+    """Whether it is a search that has found an extra copy, and kills it before it probes again."""
     step: ActionOrder | None = None
     """The agent call that is running for *order*; see `Executor._calls_for`."""
     steps: list[ActionOrder] = field(default_factory=list)
@@ -216,7 +225,8 @@ class Executor:
     *children* yields unique ids for child processes. *sees_lease* returns whether the leader's
     lease is valid in a term. *metadata* is shared, and fills up as the agents' metadata is read.
     *fenced_since* returns whether a fencing was open at a time (epoch seconds) or later.
-    A resource for which *is_duplicable* is true starts without the lease.
+    A resource for which *is_duplicable* is true starts without the lease. *is_extra_copy* returns
+    whether a resource belongs to another node, so that a search may kill a copy that it finds here.
     """
 
     def __init__(
@@ -229,12 +239,14 @@ class Executor:
         parallel: int = PARALLEL,
         fenced_since: Callable[[int], bool] = lambda wall_s: False,
         is_duplicable: Callable[[str], bool] = lambda resource: False,
+        is_extra_copy: Callable[[str], bool] = lambda resource: False,
     ) -> None:
         self.host = host
         self._fenced_since = fenced_since
         self._children = children
         self._sees_lease = sees_lease
         self._is_duplicable = is_duplicable
+        self._is_extra_copy = is_extra_copy
         self._metadata = metadata
 
         self.parallel = parallel
@@ -833,6 +845,8 @@ class Executor:
         if (repeated := self._repeat_blocked_stop(operation, exit, now)) is not None:
             text = f"{operation.order.key} failed while its storage was suspended; retrying"
             return [Note("executor", text), self._spawn(operation, repeated)]
+        if next_step := self._end_extra_copy(operation, exit, now):
+            return next_step
         if (next_call := self._next_call(operation, exit, now)) is not None:
             return [self._spawn(operation, next_call)]
 
@@ -927,6 +941,43 @@ class Executor:
             return None
         operation.began_ms = now.ms
         return prepared
+
+    def _end_extra_copy(self, operation: _Operation, exit: Exit, now: Now) -> list[ExecutorEffect]:
+        """Return the next call of a search that has found an extra copy: a kill, then a probe."""
+        probe = operation.order
+        name = probe.resource
+        effects: list[ExecutorEffect] = []
+        if operation.has_found_copy and operation.is_kill:
+            operation.is_kill = False
+            operation.step = probe
+            effects.append(_describe_kill(name, outcome_of(probe.agent[0], "stop", exit)))
+        elif exit.code == OK and self._may_kill_copy(operation):
+            operation.has_found_copy = True
+            operation.is_kill = True
+            operation.step = replace(probe, task="stop", meta=(*probe.meta, (EXTRA_COPY, "true")))
+        else:
+            return []
+
+        prepared = self._build_invocation(operation)
+        assert isinstance(prepared, Invocation), f"the agent of {name} has just run"
+        left_ms = max(1000, operation.began_ms + probe.timeout_ms - now.ms)
+        return [*effects, self._spawn(operation, replace(prepared, timeout_ms=left_ms))]
+
+    def _may_kill_copy(self, operation: _Operation) -> bool:
+        """Return whether a resource that *operation* has found running is an extra copy."""
+        order = operation.order
+        name = order.resource
+        if order.agent not in KILLED_COPY_AGENTS or operation.has_found_copy or operation.killed:
+            return False
+
+        # After any other probe, the scheduler decides (`state/duplicates.py`).
+        if _purpose_of(order) != SEARCH:
+            return False
+
+        # The cluster has started it here, or is migrating it here.
+        if name in self._started or name in self._active or name in self.incoming:
+            return False
+        return self._is_extra_copy(name)
 
     def _next_call(self, operation: _Operation, exit: Exit, now: Now) -> Invocation | None:
         """Return one more call for the same order, or None if there is none or no time for it.
@@ -1400,6 +1451,13 @@ def _as_in_flight(name: str, operation: _Operation, now: Now, *, waiting: bool) 
     since_ms = operation.queued_ms if waiting else operation.began_ms
     order = operation.order
     return InFlight(name, order.task, order.interval_ms, max(0, now.ms - since_ms), waiting)
+
+
+def _describe_kill(name: str, outcome: Outcome) -> Note:
+    copy = f"a second instance of {name}, which was started outside the cluster"
+    if outcome.rc == OK:
+        return Note("executor", f"killed {copy}", Priority.WARNING)
+    return Note("executor", f"did not kill {copy} ({outcome.reason})", Priority.WARNING)
 
 
 def _purpose_of(order: ActionOrder) -> str:

@@ -367,7 +367,9 @@ class _Checker:
         self._used_files |= dict.fromkeys(unit.inputs, False) | dict.fromkeys(unit.programs, True)
 
         unmet_by_unit = unit.unmet(
-            is_clone=self._check.is_clone, stop_timeout_ms=self._check.stop_timeout_ms
+            is_clone=self._check.is_clone,
+            stop_timeout_ms=self._check.stop_timeout_ms,
+            is_guarded=self._check.agent[0] != "lsb",
         )
         results = [*self._classify_unmet(unmet_by_unit)]
         yield from results

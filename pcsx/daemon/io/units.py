@@ -7,7 +7,8 @@ from stopping it before this daemon at shutdown. A unit that is found running ge
 ordering. An operation outlasts a re-execution of systemd. If systemd cannot be reached at all, or
 an init script takes precedence, the invocation's program runs instead.
 
-The unit file of an `ocf:pcsx:app` resource is created and removed together with its drop-in.
+The unit file of an `ocf:pcsx:app` resource is created and removed together with its drop-in. Other
+units are always there, so they get a start guard (`common/start_guards.py`).
 """
 
 from __future__ import annotations
@@ -17,11 +18,13 @@ import contextlib
 import os
 import signal
 from collections.abc import Callable, Coroutine
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
 from pcsx.agents.outcome import GENERIC, INSTALLED, NOT_RUNNING, OK, UNIMPLEMENTED
 from pcsx.agents.types import Exit, Invocation, UnitTask
+from pcsx.daemon.effects import GuardUnits
 from pcsx.daemon.events import UnitChanged
 from pcsx.daemon.io import started
 from pcsx.daemon.io.dbus import (
@@ -35,6 +38,8 @@ from pcsx.daemon.io.dbus import (
     Message,
     connect,
 )
+from pcsx.daemon.io.guard_files import GuardFiles
+from pcsx.daemon.io.threads import in_a_thread
 from pcsx.services.app.config import UNIT_PREFIX
 
 UNIT: Final = "org.freedesktop.systemd1.Unit"
@@ -85,7 +90,7 @@ class Units:
 
     *begin* creates a supervised task. *exited* is called when an operation ends, and *changed* when
     a unit changes state unexpectedly. *otherwise* is the fallback that runs an invocation as a
-    child process.
+    child process. Without *guards*, as in a demo, no unit is guarded.
     """
 
     def __init__(
@@ -98,6 +103,8 @@ class Units:
         clock_ms: Callable[[], int],
         sockets: tuple[tuple[str, bool], ...] = ((PRIVATE, True), (SYSTEM_BUS, False)),
         drop_ins: str = DROP_INS,
+        guards: GuardFiles | None = None,
+        warn: Callable[[str], None] = lambda _text: None,
     ) -> None:
         self._begin_task = begin
         self._exited = exited
@@ -106,6 +113,15 @@ class Units:
         self._clock_ms = clock_ms
         self._sockets = sockets
         self._drop_ins = drop_ins
+
+        self._guards = guards
+        self._warn = warn
+        self._wanted_guards = GuardUnits(frozenset(), lifted=frozenset())
+        self._guards_lock = asyncio.Lock()
+        self._has_unloaded_guards = False
+        """Whether the guards have changed since the manager has read its files."""
+        self._ordered_units: dict[int, str] = {}
+        """The unit of each start and stop in progress, which decides about its permit."""
 
         self._bus: Bus | None = None
         self._connecting: asyncio.Task[None] | None = None
@@ -131,6 +147,7 @@ class Units:
     def spawn(self, number: int, invocation: Invocation) -> None:
         """Start the operation of *invocation* on its unit. Its exit is reported like a child's."""
         assert invocation.unit is not None
+        self._update_permit(number, invocation.unit)
         self._tasks[number] = self._begin_task(self._run(number, invocation, invocation.unit))
 
     def kill(self, number: int) -> bool:
@@ -184,6 +201,7 @@ class Units:
         finally:
             self._tasks.pop(number, None)
             self._killed.discard(number)
+            self._ordered_units.pop(number, None)
 
         took_ms = max(0, self._clock_ms() - began_ms)
         started.record_result(invocation.recorded, exit)
@@ -527,6 +545,74 @@ class Units:
                 del self._changing_units[unit]
                 if not self._changing_units:
                     self._early_results.clear()
+
+    # --- start guards -----------------------------------------------------------------------------
+
+    def guard(self, wanted: GuardUnits) -> None:
+        """Install the *wanted* start guards, and remove all others."""
+        if self._guards is None:
+            return
+
+        # At once, because an administrator's next command may start the unit.
+        for unit in wanted.lifted | (self._wanted_guards.units - wanted.units):
+            self._guards.permit(unit)
+
+        self._wanted_guards = wanted
+        self._begin_task(self._install_guards(self._guards))
+
+    def _update_permit(self, number: int, unit_task: UnitTask) -> None:
+        """Permit a unit before its start. Revoke that before its stop, which must be final."""
+        unit = unit_task.unit
+        if self._guards is None or unit.startswith(UNIT_PREFIX):
+            return
+
+        if unit_task.task == "start":
+            self._ordered_units[number] = unit
+            self._guards.permit(unit)
+        elif unit_task.task == "stop":
+            self._ordered_units[number] = unit
+            if unit not in self._wanted_guards.lifted:
+                self._guards.revoke(unit)
+
+    async def _install_guards(self, guards: GuardFiles) -> None:
+        async with self._guards_lock:
+            wanted = self._wanted_guards
+            with contextlib.suppress(DbusError, Disconnected):  # the next order tries again
+                # The permits come first. A running unit without one would not survive a restart.
+                for unit in sorted(wanted.units):
+                    if (bus := await self._ensure_connected()) is None:
+                        return
+                    await self._follow_state(guards, bus, unit)
+
+                has_changed, errors = await in_a_thread(partial(guards.write, wanted.units))
+                for error in errors:
+                    self._warn(f"{error}, so a start outside the cluster is not prevented")
+
+                self._has_unloaded_guards |= has_changed
+                if self._has_unloaded_guards and (bus := await self._ensure_connected()):
+                    await self._reload_manager(bus)
+                    self._has_unloaded_guards = False
+
+    async def _follow_state(self, guards: GuardFiles, bus: Bus, unit: str) -> None:
+        """Permit *unit* if it is running, and revoke a permit that is left from maintenance."""
+        # `_load_unit` would mark the unit as used, and report its changes.
+        try:
+            (path,) = await bus.call(MANAGER_PATH, MANAGER, "LoadUnit", "s", unit)
+            state = await bus.property(path, UNIT, "ActiveState")
+        except DbusError as error:
+            if not error.name.endswith(_NO_UNIT_ERRORS):
+                raise
+            state = "inactive"
+
+        # Read these after the call, during which a start or a stop may have begun.
+        wanted = self._wanted_guards
+        if unit not in wanted.units - wanted.lifted or unit in self._ordered_units.values():
+            return
+
+        if state in RUNNING | CHANGING:
+            guards.permit(unit)
+        else:
+            guards.revoke(unit)
 
     # --- the drop-in ------------------------------------------------------------------------------
 

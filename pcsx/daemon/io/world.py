@@ -39,6 +39,7 @@ from pcsx.daemon.io.direct import DirectSockets
 from pcsx.daemon.io.discovery import MdnsDiscovery
 from pcsx.daemon.io.disk import Disk
 from pcsx.daemon.io.frame_socket import FrameSocket
+from pcsx.daemon.io.guard_files import GuardFiles
 from pcsx.daemon.io.listener import Listener
 from pcsx.daemon.io.own_addresses import own_addresses, source_to
 from pcsx.daemon.io.pacemaker_watch import PacemakerWatch
@@ -244,6 +245,10 @@ class World:
             self.feed,
             self._children.spawn,
             clock_ms=boottime_ms,
+            guards=GuardFiles()
+            if isinstance(node, Brain) and node.life_cycle.is_system_daemon
+            else None,
+            warn=lambda text: log("world", text, Priority.WARNING),
         )
         self._discovery = MdnsDiscovery(self._settings.port, self._settings.address, self.feed)
 
@@ -492,6 +497,8 @@ class World:
                 self._streams.perform(effect)
             case out.ForgetStart(file):
                 started.forget(file)
+            case out.GuardUnits():
+                self._units.guard(effect)
             case out.SaveAttributes(text):
                 self._save_attributes(text)
             case out.NotifyServiceManager(text, ready):

@@ -64,6 +64,7 @@ from pcsx.daemon.member.parts import Parts
 from pcsx.daemon.member.received_orders import ReceivedOrders
 from pcsx.daemon.member.remote_reports import RemoteReports
 from pcsx.daemon.member.shutdown import Shutdown
+from pcsx.daemon.member.sole_starter import SoleStarter
 from pcsx.daemon.member.state_repair import StateRepair
 from pcsx.daemon.member.state_writer import StateWriter
 from pcsx.daemon.member.stop_deadlines import StopDeadlines
@@ -152,6 +153,7 @@ class MemberComponents:
             metadata=metadata,
             fenced_since=lambda wall_s: state.ledger.fenced_since(wall_s),
             is_duplicable=state.is_duplicable,
+            is_extra_copy=lambda resource: self._sole_starter.is_extra_copy(resource),
         )
         parts.add_machine(own_executor, self.member_port.run)
         self.local = LocalNode(self.me, own_executor, lambda: state.options.start_failure_is_fatal)
@@ -301,6 +303,7 @@ class MemberComponents:
         add(NodeReports(writer, takeover, self.alert_events, member_port, self._in_transition))
         add(self.ticket_keeper)  # it reads the attributes that `NodeReports` has stored
         self.kept_copies = add(KeptCopies(state, local, job_ids))
+        self._sole_starter = add(SoleStarter(state, local, boot.counter))
         self.isolation = add(Isolation(state, local, member_port))
         self.pacemaker_guard = add(PacemakerGuard(writer, own_report, member_port))
 

@@ -56,7 +56,7 @@ from pcsx.cib.state.tickets import State
 from pcsx.cib.state.uncommitted_tickets import UncommittedChange, apply_changes, changes_in
 from pcsx.common.fencing_hardware import DEVICE_FAULTS, WATCHDOG_HEALTH, WatchdogHealth
 from pcsx.common.lean import dataclass
-from pcsx.daemon.state.duplicates import copy_attributes
+from pcsx.daemon.state.duplicates import copy_attributes, stray_attributes
 from pcsx.daemon.state.fence_limits import (
     causes_of,
     keeps_quorum_without,
@@ -543,7 +543,11 @@ class ClusterState:
         )
 
     def _copy_attributes(self) -> dict[int, dict[str, str]]:
-        return copy_attributes(self.node_table.nodes, self.declarations.duplicable)
+        nodes = self.node_table.nodes
+        copies = copy_attributes(nodes, self.declarations.duplicable)
+        for id, strays in stray_attributes(nodes, self.ledger.replica.cib).items():
+            copies[id] = strays | copies.get(id, {})
+        return copies
 
     def _without_duplicable(self, state: NodeStateRecord, id: int) -> NodeStateRecord:
         """Drop the history of duplicable resources if node *id* is lost, so that they fail over."""

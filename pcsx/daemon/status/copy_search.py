@@ -2,8 +2,8 @@
 
 The DC orders probes outside a transition, a few at a time. A full search needs an idle cluster.
 Each node compares the results with its own history (`executor/reprobes.py`) and reports any *extra
-copies* in an attribute. The search itself changes nothing. systemd units, containers and virtual
-IPs have cheap probes, and are searched for much more often, even during another slow operation.
+copies* in an attribute. A node kills an extra stack or guest instead (`member/sole_starter.py`).
+Those, systemd units and virtual IPs are searched for much more often, even during a slow operation.
 
 A probe of the search is not recorded in the operation history, so the node acknowledges it with
 `Declined` (`is_unrecorded_probe`). Any other `Declined` means that the probe did not run.
@@ -32,7 +32,7 @@ from pcsx.daemon.state.messages import Declined, Orders
 from pcsx.errors import PcsxError
 from pcsx.pe import GraphAction
 from pcsx.ring.port import Note, Priority
-from pcsx.services.catalog import BUNDLED_ADDRESS_AGENTS, CONTAINER_AGENTS
+from pcsx.services.catalog import BUNDLED_ADDRESS_AGENTS, KILLED_COPY_AGENTS
 from pcsx.status.extra_copies import search_probes
 from pcsx.status.model import CopySearchReply
 from pcsx.values import Now
@@ -46,7 +46,7 @@ INCOMPLETE_RETRY_MS: Final = 40 * RECHECK_MS
 UNIT_PROBE_MS: Final = 100
 """Least time in ms between searches, per unit and node. It limits a large cluster's load."""
 VIP_INTERVAL_MS: Final = 30_000
-"""Interval in ms at which virtual IPs and containers are probed again."""
+"""Interval in ms at which virtual IPs, containers and guests are probed again."""
 VIP_PROBE_MS: Final = 10_000
 """Least time in ms between searches, per virtual IP. Each probe forks a process."""
 BUSY_TIMEOUT_MS: Final = 10_000
@@ -89,7 +89,7 @@ class _Round:
 def _list_units_and_vips(cib: Cib) -> tuple[frozenset[str], frozenset[str]]:
     """Return the systemd units, and the resources that are probed as often as virtual IPs."""
     agents = agents_everywhere(cib)
-    forking_agents = {*BUNDLED_ADDRESS_AGENTS, *map(":".join, CONTAINER_AGENTS)}
+    forking_agents = {*BUNDLED_ADDRESS_AGENTS, *map(":".join, KILLED_COPY_AGENTS)}
     return (
         frozenset(id for id, agent in agents if agent.startswith("systemd:")),
         frozenset(id for id, agent in agents if agent in forking_agents),

@@ -1,5 +1,7 @@
 """After a network split, keep one copy of a duplicable service running, and stop only the others.
 
+The same goes for a stack or guest that a booting node has started beside the cluster's own.
+
 The daemon marks the copies with the attribute `COPY`. Pacemaker's CIBs do not have it, so
 `multiple-active` keeps its meaning there. As ordinary actions, these stops would restart everything
 that is ordered after the service. They are therefore added to the finished transition, and all
@@ -8,7 +10,7 @@ related actions wait for the next one, which sees a single copy.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Set
 
 from pcsx.cib.state.copies import COPY, ServiceCopy
 from pcsx.pe.constraints.dependencies import Relation, dependency_relations, transitive_dependencies
@@ -21,8 +23,11 @@ from pcsx.pe.transition import Busy
 Surplus = list[tuple[Primitive, Node]]
 
 
-def find_surplus_copies(work: WorkingSet) -> Surplus:
-    """Return the copies to stop, each before those that it depends on."""
+def find_surplus_copies(work: WorkingSet, unverified: Set[Primitive]) -> Surplus:
+    """Return the copies to stop, each before those that it depends on.
+
+    The *unverified* resources may have been moved by hand, so the copy to keep may be gone.
+    """
     if not any(name.startswith(COPY) for node in work.nodes for name in node.attrs):
         return []
 
@@ -30,6 +35,7 @@ def find_surplus_copies(work: WorkingSet) -> Surplus:
     surplus = [
         copy
         for members in _colocated_sets(work, beside)
+        if unverified.isdisjoint(members)
         for copy in _choose_surplus_copies(work, members)
     ]
 

@@ -11,6 +11,7 @@ from itertools import pairwise
 from posixpath import basename, dirname, join, normpath
 from typing import Final
 
+from pcsx.common.start_guards import GUARD_FILE
 from pcsx.readiness.machine.excuses import PATH_PATTERN
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.start_checks import StartCheck
@@ -63,6 +64,8 @@ def listed_in_meta(check: StartCheck, attribute: str) -> list[str]:
 
 def can_be_configuration(path: str) -> bool:
     """Return whether the name of *path* allows that it is a service's configuration."""
+    if basename(path) == GUARD_FILE:  # a node that runs an older release has none
+        return False
     return not (_NOT_CONFIG_NAME.fullmatch(path) or _SHARED_IN_ETC.fullmatch(path))
 
 

@@ -12,6 +12,7 @@ from contextlib import suppress
 from posixpath import basename
 from typing import Final
 
+from pcsx.common.start_guards import GUARD_FILE
 from pcsx.readiness.machine import config_sources, needs, unit_stops
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
@@ -46,6 +47,12 @@ class UnitNeeds:
         return self._properties.get(key, [""])[0]
 
     @property
+    def _loaded_files(self) -> list[str]:
+        """Return the unit's file and its drop-ins, except the cluster's start guard."""
+        paths = (self._get("FragmentPath"), *self._get("DropInPaths").split())
+        return [path for path in paths if path and basename(path) != GUARD_FILE]
+
+    @property
     def own_directories(self) -> list[str]:
         """Return the directories that systemd creates when it starts the unit."""
         names = _OWN_DIRECTORIES.items()
@@ -66,7 +73,7 @@ class UnitNeeds:
     @property
     def files(self) -> list[str]:
         """Return the files that define the unit, and its programs."""
-        paths = [self._get("FragmentPath"), *self._get("DropInPaths").split()]
+        paths = self._loaded_files
         paths += [f"/etc/systemd/system/{self._name}{suffix}" for suffix in ("", ".d")]
         paths += [path for path, _ in self._environment_files()]
         # The cluster's own drop-in below /run exists only while the unit runs.
@@ -75,8 +82,7 @@ class UnitNeeds:
 
     def find_config_sources(self) -> list[str]:
         """Return the unit's definition, its environment files, and what its commands name."""
-        loaded_files = [*self._get("FragmentPath").split(), *self._get("DropInPaths").split()]
-        sources = config_sources.sources_of_unit(self._name, loaded_files)
+        sources = config_sources.sources_of_unit(self._name, self._loaded_files)
 
         for path, _ in self._environment_files():
             paths = self._node.paths(path) if "*" in path else [path]
@@ -113,8 +119,13 @@ class UnitNeeds:
             return []
         return [path for _, argv, _ in self._commands("ExecStart") for path in input_files(argv)]
 
-    def unmet(self, *, is_clone: bool, stop_timeout_ms: int = 0) -> Iterator[Unmet]:
-        """Yield what would make the start fail, or makes the unit unsuitable for a cluster."""
+    def unmet(
+        self, *, is_clone: bool, stop_timeout_ms: int = 0, is_guarded: bool = False
+    ) -> Iterator[Unmet]:
+        """Yield what would make the start fail, or makes the unit unsuitable for a cluster.
+
+        A unit that *is_guarded* does not start at boot, even if it is enabled.
+        """
         node = self._node
         name = self._name
         state = self._get("LoadState")
@@ -125,7 +136,7 @@ class UnitNeeds:
             yield Unmet(f"the unit {name} is {_describe_load_state(state)}")
             return
 
-        if self._get("UnitFileState") == "enabled" and not is_clone:
+        if self._get("UnitFileState") == "enabled" and not (is_clone or is_guarded):
             text = f"systemd also starts {name} at boot, so it could run on two nodes at once"
             yield Unmet(text, f"systemctl disable {name}", is_risk=True)
 
@@ -171,7 +182,7 @@ class UnitNeeds:
         An empty assignment clears all earlier conditions, or all earlier assertions, of any kind.
         """
         lists: dict[str, list[tuple[str, str]]] = {"Condition": [], "Assert": []}
-        for file in filter(None, (self._get("FragmentPath"), *self._get("DropInPaths").split())):
+        for file in self._loaded_files:
             section = ""
             for line in self._node.lines(file):
                 if line.startswith("["):

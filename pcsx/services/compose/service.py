@@ -12,6 +12,7 @@ _AGENT: Final = ServiceAgent(
     is_found_by_id=False,
     program="agent/__main__.py",
     is_killable=True,
+    kills_extra_copies=True,
     runs_containers=True,
 )
 _UNIT_PROPERTIES: Final = (

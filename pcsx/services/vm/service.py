@@ -22,6 +22,7 @@ _BUNDLED: Final = ServiceAgent(
     is_found_by_id=False,
     program="agent/__main__.py",
     is_killable=True,
+    kills_extra_copies=True,
     replaces=_STOCK.name,
     is_guest=True,
     limits_own_calls=True,

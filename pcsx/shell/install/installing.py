@@ -18,6 +18,7 @@ from typing import Final
 
 import pcsx
 from pcsx.common.lean import dataclass
+from pcsx.common.start_guards import UNITS_DIRECTORY, find_guards
 from pcsx.shell.install import standalone
 from pcsx.system.interpreter import python_command
 
@@ -137,6 +138,8 @@ def remove(files: list[File], root: Path, command: list[str]) -> list[Path]:
     removed = [root / file.place for file in files if file.place != SETTINGS]
     links = (root / link for link in LINKS)
     removed += [link for link in links if link.is_symlink() and [os.readlink(link)] == command]
+    # Without the cluster, these would keep its units from ever starting again.
+    removed += find_guards(root / UNITS_DIRECTORY.lstrip("/")).values()
     removed = [path for path in removed if path.is_symlink() or path.exists()]
     for path in removed:
         path.unlink()

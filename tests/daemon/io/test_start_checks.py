@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from pcsx.common.start_guards import GUARD_FILE, render_guard
 from pcsx.readiness.reports import absent_files, collect_remarks
 from pcsx.readiness.start_checks import Activity, CheckCache, ServiceRun
 from tests.daemon.io.start_checks_support import AGENT, VALIDATES, Machine
@@ -101,14 +102,21 @@ def test_the_administrators_program_gets_the_parameters(machine: Machine):
     [
         ("LoadState=not-found", "faults", "web.service is not installed"),
         ("LoadState=masked", "faults", "web.service is masked"),
-        ("LoadState=loaded\nUnitFileState=enabled", "risks", "systemctl disable web.service"),
         ("LoadState=loaded\nExecStart={ argv[]=/bin/true ; ignore_errors=no }", "risks", "process"),
         ("", "unchecked", "is not responding"),
     ],
 )
-def test_a_unit_is_loaded_not_enabled_and_has_a_process(machine: Machine, properties, kind, words):
+def test_a_unit_is_loaded_and_has_a_process(machine: Machine, properties, kind, words):
     machine.program("systemctl", f"#!/bin/sh\necho '{properties}'")
     assert words in machine.results(("systemd", "", "web"))[kind]
+
+
+def test_enabled_unit_with_a_start_guard_has_no_finding(machine: Machine, tmp_path: Path):
+    guard = tmp_path / GUARD_FILE
+    guard.write_text(render_guard("web.service"))
+    properties = f"LoadState=loaded\nUnitFileState=enabled\nDropInPaths={guard}"
+    machine.program("systemctl", f"#!/bin/sh\necho '{properties}'")
+    assert machine.results(("systemd", "", "web")) == {}
 
 
 @pytest.mark.parametrize(

@@ -10,8 +10,11 @@ import pytest
 
 from pcsx.agents.invoke import Call, Host, invocation_of
 from pcsx.agents.types import Exit, Invocation, UnitTask
+from pcsx.common.start_guards import find_guards
+from pcsx.daemon.effects import GuardUnits
 from pcsx.daemon.events import UnitChanged
 from pcsx.daemon.io.children import boottime_ms
+from pcsx.daemon.io.guard_files import GuardFiles
 from pcsx.daemon.io.units import Units
 from pcsx.daemon.remote.inside import call_inside
 from pcsx.services.app.config import APP_AGENT
@@ -29,6 +32,7 @@ class Rig:
         self.news: asyncio.Queue[UnitChanged] = asyncio.Queue()
         self.children: list[Invocation] = []
         self.place = path
+        (path / "etc").mkdir()
         self.units = Units(
             owner.create_task,
             lambda _, exit: self.exits.put_nowait(exit),
@@ -37,6 +41,7 @@ class Rig:
             clock_ms=boottime_ms,
             sockets=((str(path / "private"), True),),
             drop_ins=str(path / "system"),
+            guards=GuardFiles(str(path / "etc"), str(path / "permits")),
         )
         self._number = 0
 
@@ -49,6 +54,18 @@ class Rig:
     async def do(self, unit: str, task: str, timeout_ms: int = 20_000) -> Exit:
         self.begin(unit, task, timeout_ms)
         return await self.exits.get()
+
+    def guard(self, *names: str, lifted: tuple[str, ...] = ()) -> None:
+        units = frozenset(f"{name}.service" for name in names)
+        self.units.guard(GuardUnits(units, frozenset(f"{name}.service" for name in lifted)))
+
+    @property
+    def guarded(self) -> set[str]:
+        return {unit.removesuffix(".service") for unit in find_guards(self.place / "etc")}
+
+    @property
+    def permitted(self) -> set[str]:
+        return {path.stem for path in self.place.glob("permits/*")}
 
     @property
     def drop_in(self) -> Path:
@@ -399,3 +416,59 @@ def test_killing_stop_spares_the_stop_command_and_then_kills_all_processes(tmp_p
         assert (await rig.exits.get()).code == 0
 
     with_rig(tmp_path, body, web="active")
+
+
+def test_guarded_unit_is_permitted_only_from_its_start_to_its_stop(tmp_path: Path):
+    async def body(rig: Rig) -> None:
+        rig.guard("web")
+        await until(lambda: ("Reload",) in rig.manager.calls)
+        assert (rig.guarded, rig.permitted) == ({"web"}, set())
+
+        # The guards are written again while the unit is still inactive.
+        rig.guard("web")
+        assert (await rig.do("web", "start")).code == 0
+        assert rig.permitted == {"web"}
+
+        rig.begin("web", "stop")
+        assert rig.permitted == set()
+        assert (await rig.exits.get()).code == 0
+
+    with_rig(tmp_path, body, web="inactive")
+
+
+def test_running_unit_is_permitted_before_it_gets_its_guard(tmp_path: Path):
+    async def body(rig: Rig) -> None:
+        rig.guard("web", "idle")
+        await until(lambda: rig.guarded == {"web", "idle"})
+        assert rig.permitted == {"web"}
+
+    with_rig(tmp_path, body, web="active", idle="inactive")
+
+
+def test_maintenance_permits_at_once_and_its_end_spares_only_running_units(tmp_path: Path):
+    async def body(rig: Rig) -> None:
+        rig.guard("web", "idle", lifted=("web", "idle"))
+        assert rig.permitted == {"web", "idle"}
+        assert (await rig.do("idle", "stop")).code == 0
+        assert rig.permitted == {"web", "idle"}
+
+        rig.guard("web", "idle")
+        await until(lambda: rig.permitted == {"web"})
+
+    with_rig(tmp_path, body, web="active", idle="inactive")
+
+
+def test_guard_is_removed_with_its_resource_and_spares_other_drop_ins(tmp_path: Path):
+    async def body(rig: Rig) -> None:
+        override = tmp_path / "etc/web.service.d/override.conf"
+        override.parent.mkdir()
+        override.touch()
+        rig.guard("web", "idle")
+        await until(lambda: ("Reload",) in rig.manager.calls)
+
+        rig.guard()
+        assert rig.permitted == {"web", "idle"}
+        await until(lambda: rig.manager.calls.count(("Reload",)) == 2)
+        assert list((tmp_path / "etc").rglob("*")) == [override.parent, override]
+
+    with_rig(tmp_path, body, web="inactive", idle="inactive")

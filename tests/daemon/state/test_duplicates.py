@@ -1,12 +1,15 @@
-"""The scheduler is told about copies only while a duplicable resource runs more than once."""
+"""The scheduler is told about copies only while a resource runs more than once."""
 
 from __future__ import annotations
 
 from dataclasses import replace
 
+import pytest
+
 from pcsx.agents import OperationStatus, Outcome
+from pcsx.cib.document import Cib
 from pcsx.daemon.executor.unprobed import probe
-from pcsx.daemon.state.duplicates import ISOLATION, copy_attributes
+from pcsx.daemon.state.duplicates import ISOLATION, copy_attributes, stray_attributes
 from pcsx.daemon.state.make_record import record_of
 from pcsx.daemon.state.node_states import NodeHistory, NodeStatusTable
 from pcsx.ring.transport.frames import Boot
@@ -35,3 +38,24 @@ def test_single_copy_is_not_described():
 def test_copy_that_failed_to_stop_is_left_to_its_on_fail():
     nodes = {1: node_after("start"), 2: node_after("stop", rc=1)}
     assert copy_attributes(nodes, {"vip"})[2] == {}
+
+
+@pytest.mark.parametrize(
+    ("agent", "first", "second", "is_stray"),
+    [
+        ("vm", "start", "monitor", True),
+        ("compose", "migrate_from", "monitor", True),
+        ("dummy", "start", "monitor", False),
+        ("vm", "monitor", "monitor", False),
+        ("vm", "start", "start", False),
+        ("vm", "migrate_to", "monitor", False),
+    ],
+)
+def test_only_a_probed_stack_or_guest_beside_the_clusters_own_is_a_stray(
+    agent, first, second, is_stray
+):
+    primitive = f'<primitive id="vip" class="ocf" provider="pcsx" type="{agent}"/>'
+    text = f"<cib><configuration><resources>{primitive}</resources></configuration></cib>"
+    nodes = {1: node_after(first), 2: node_after(second)}
+    expected = {2: {"#copy:vip": "1 0 100"}} if is_stray else {}
+    assert stray_attributes(nodes, Cib.from_bytes(text.encode())) == expected

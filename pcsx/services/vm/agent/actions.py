@@ -12,6 +12,7 @@ from collections.abc import Callable
 from typing import Final
 
 from pcsx.common.health import AgentHealth, warning
+from pcsx.services.model import EXTRA_COPY
 from pcsx.services.ocf.call import (
     FAILED,
     NOT_INSTALLED,
@@ -144,7 +145,28 @@ def _kill() -> None:
 
     parameters = GuestParameters()
     if parameters.has_valid_uuid:  # otherwise no start can have succeeded
-        kill_guest(LocalGuest(parameters))
+        guest = LocalGuest(parameters)
+        if is_true(meta(EXTRA_COPY)):
+            _require_second_copy(guest)
+        kill_guest(guest)
+
+
+def _require_second_copy(guest: LocalGuest) -> None:
+    """Raise `ActionFailed` unless the guest is running both here and on another host.
+
+    After `virsh migrate`, the cluster takes the only copy for an extra one until its next monitor.
+    """
+    from .other_hosts import search_other_hosts
+
+    # In this order, or a migration could end between the two questions.
+    observation = guest.observe()
+    if observation.condition is not GuestCondition.RUNNING:
+        raise ActionFailed(observation.description)
+
+    search = search_other_hosts(guest, _START_SEARCH_S)
+    if not search.is_running:
+        unchecked = f"cannot check {search.unchecked}" if search.unchecked else ""
+        raise ActionFailed(unchecked or "the guest is not running on another host")
 
 
 def monitor(guest: LocalGuest) -> int:

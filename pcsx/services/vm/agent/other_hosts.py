@@ -26,6 +26,8 @@ class HostSearch(NamedTuple):
     """A host where the guest is running or paused, if there is one."""
     unchecked: str = ""
     """A host that could not be checked, and the reason. Empty if all hosts have responded."""
+    is_running: bool = False
+    """Whether the guest is running on one of them. During a migration, one side is paused."""
 
 
 def search_other_hosts(guest: LocalGuest, query_s: float = QUERY_S) -> HostSearch:
@@ -45,6 +47,7 @@ def search_other_hosts(guest: LocalGuest, query_s: float = QUERY_S) -> HostSearc
     return HostSearch(
         active=next((node for node in peers if states[node] not in ("", ABSENT, "shut off")), ""),
         unchecked=silent and f"{silent}, where libvirt is not responding",
+        is_running="running" in states.values(),
     )
 
 

@@ -14,6 +14,7 @@ import pytest
 
 from pcsx.agents import Call, Host, Invocation, Outcome, invocation_of, outcome_of
 from pcsx.pe.health.checks import HOLD_PREFIX
+from pcsx.services.model import EXTRA_COPY
 from pcsx.services.ocf.kill import ProcessState
 from pcsx.services.vm.agent import qemu, shutdown
 from pcsx.services.vm.agent.disks import try_lock
@@ -246,6 +247,29 @@ def test_guest_migrated_with_virsh_is_probed_instead_of_reported_as_stopped(
     assert running.monitor().rc == 0
     assert "--refresh" in running.attributes() and "migrated to n2" in running.attributes()
     assert [running.call("monitor").rc, running.monitor().rc] == [7, 7]
+
+
+def kill_extra_copy(hosts: Hosts, node: str) -> Outcome:
+    hosts.environment = (("PCSX_KILL", "1"),)
+    return hosts.call("stop", node, meta=((EXTRA_COPY, "true"),))
+
+
+def test_guest_migrated_with_virsh_is_not_killed_as_an_extra_copy(running: Hosts):
+    migrate_with_virsh(running)
+    outcome = kill_extra_copy(running, "n2")
+    assert (outcome.rc, outcome.reason) == (1, "the guest is not running on another host")
+    assert running.call("monitor", "n2").rc == 0
+
+
+def test_extra_copy_is_killed_only_while_the_other_one_is_running(running: Hosts):
+    migrate_with_virsh(running)
+    running.libvirt.set_state("n1", "vm1", "paused post-copy")
+    (running.libvirt.directory / "n1/guests/vm1.uuid").write_text(f"{running.uuid}\n")
+    assert kill_extra_copy(running, "n2").rc == 1
+
+    running.libvirt.set_state("n1", "vm1", "running booted")
+    assert kill_extra_copy(running, "n2").rc == 0
+    assert qemu.find_processes(running.uuid) == ()
 
 
 def test_vanished_guest_is_probed_if_the_online_hosts_are_unknown(running: Hosts):

@@ -1,0 +1,83 @@
+"""Writes and removes the start guards of systemd units, and their permits.
+
+`common/start_guards.py` describes both. `units.py` calls this, because it knows the units' states.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+from collections.abc import Collection
+from pathlib import Path
+
+from pcsx.common.start_guards import (
+    GUARD_FILE,
+    PERMITS_DIRECTORY,
+    UNITS_DIRECTORY,
+    find_guards,
+    render_guard,
+)
+
+
+class GuardFiles:
+    """The guards in the directory *units*, and the permits in the directory *permits*."""
+
+    def __init__(self, units: str = UNITS_DIRECTORY, permits: str = PERMITS_DIRECTORY) -> None:
+        self._units = Path(units)
+        self._permits = Path(permits)
+
+    def permit(self, unit: str) -> None:
+        """Let *unit* start. This never blocks, because the permits are in memory."""
+        with contextlib.suppress(OSError):  # the start then fails, and says that it was skipped
+            self._permits.mkdir(parents=True, exist_ok=True)
+            (self._permits / unit).touch()
+
+    def revoke(self, unit: str) -> None:
+        """Keep *unit* from starting, if it has a guard."""
+        with contextlib.suppress(OSError):
+            (self._permits / unit).unlink()
+
+    def write(self, units: Collection[str]) -> tuple[bool, list[str]]:
+        """Guard exactly *units*; return whether any file has changed, and the errors."""
+        has_changed = False
+        errors = []
+        existing = find_guards(self._units)
+        for unit in sorted({*units, *existing}):
+            path = self._units / f"{unit}.d" / GUARD_FILE
+            try:
+                if unit in units:
+                    has_changed |= _write_guard(path, render_guard(unit).encode())
+                else:
+                    _remove_guard(path)
+                    has_changed = True
+            except OSError as error:
+                errors.append(f"cannot update {path} ({error.strerror})")
+        return has_changed, errors
+
+
+def _write_guard(path: Path, content: bytes) -> bool:
+    """Write the guard durably, because it matters most after a power cut; return if it changed."""
+    if path.exists() and path.read_bytes() == content:
+        return False
+
+    # systemd ignores hidden files, so it never reads half of a guard.
+    path.parent.mkdir(exist_ok=True)
+    staged = path.with_name(f".{path.name}.new")
+    with staged.open("wb") as file:
+        file.write(content)
+        file.flush()
+        os.fsync(file.fileno())
+    staged.replace(path)
+
+    directory = os.open(path.parent, os.O_RDONLY)
+    try:
+        os.fsync(directory)
+    finally:
+        os.close(directory)
+    return True
+
+
+def _remove_guard(path: Path) -> None:
+    path.unlink()
+    with contextlib.suppress(OSError):  # it has the administrator's drop-ins
+        path.parent.rmdir()
