@@ -96,6 +96,8 @@ test-live: compiled
 	./.ci/install-live
 	$(if $(IN_GATE),,./.ci/install $(EMULATOR) rpm rpmlint)
 	$(if $(IN_GATE),,./.ci/install etcd-server mariadb-backup mariadb-server patroni python3-etcd)
+	$(if $(IN_GATE),,./.ci/install dnsmasq lighttpd memcached mosquitto nats-server pgbouncer \
+		prometheus radicale squid tftpd-hpa tinyproxy unbound varnish)
 	$(PYTEST) -n $(LABS) --dist loadfile -m "$(LIVE)" \
 		$$(grep -rl --include='test_*.py' --exclude-dir=machines 'mark.live' tests | sort)
 

@@ -23,7 +23,7 @@ from pcsx.common.lean import dataclass
 from pcsx.daemon.state.ledger import LedgerSnapshot
 from pcsx.daemon.state.messages import DirectRequest, Forward
 from pcsx.readiness.partial_forecast import ForecastResult
-from pcsx.readiness.start_checks import Activity, CheckCache
+from pcsx.readiness.start_checks import Activity, CheckCache, WatchedProgram
 from pcsx.ring.port import (
     DiskReturned,
     FetchSnapshot,
@@ -162,6 +162,15 @@ class CheckStarts:
     resources: tuple[str, ...] = ()
     read_committed: Callable[[], Cib] | None = None
     """Set with *resources* if *read* returns a CIB not yet committed (`readiness.prechecks`)."""
+
+
+@dataclass(frozen=True, slots=True)
+class SearchLocalData:
+    """Search in a child process for the local data of *programs*; `Searched` answers."""
+
+    job: int
+    host: Host
+    programs: tuple[WatchedProgram, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -531,6 +540,7 @@ Effect = (
     | ComputeStatus
     | Forecast
     | CheckStarts
+    | SearchLocalData
     | Search
     | TryPlan
     | EncodeSnapshot

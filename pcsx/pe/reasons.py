@@ -48,6 +48,7 @@ class Why(StrEnum):
     CHECK_FAILURES_WAIVED = "check-failures-waived"
     TRIED_LAST = "tried-last"
     NO_WATCHDOG = "no-watchdog"
+    DATA_ELSEWHERE = "data-elsewhere"
     LAST_NODE = "last-node"
     STALE_COPY = "stale-copy"
     FURTHEST_AHEAD = "furthest-ahead"
@@ -155,6 +156,7 @@ _SENTENCES: Final[dict[Why, str]] = {
     Why.FURTHEST_AHEAD: "{rsc} is promoted on {node}, because its copy there is furthest ahead.",
     Why.NOT_SERVING: "{rsc} avoids {node}, because {0} is not serving there.",
     Why.TICKET: "{rsc} depends on the ticket {0} (constraint {1}), which is {2}.",
+    Why.DATA_ELSEWHERE: "{rsc} cannot run on {node}, because its local data is on {0}.",
     Why.LOCKED: "{rsc} is locked to {node}, which was shut down cleanly (shutdown-lock).",
     Why.NOT_DISCOVERED: (
         "{rsc} can run only on the nodes listed in its location constraints with "

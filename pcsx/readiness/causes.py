@@ -34,6 +34,13 @@ def find_cause(explainer: Explainer, stopped: Primitive) -> Cause:
     ]
     nodes = [node for node in explainer.work.nodes if node.available and not node.is_bundle]
 
+    for suspect in suspects:
+        holds = (r for r in explainer.applicable_reasons(suspect) if r.why is Why.DATA_ELSEWHERE)
+        hold = next(holds, None)
+        if hold is not None and all(node.name != hold.facts[0] for node in nodes):
+            id = suspect.base_id
+            return Cause(id, f"{id} needs its local data on {hold.facts[0]}", f"pcsx why {id}")
+
     nodes_by_exclusion: dict[tuple[str, str], list[str]] = {}
     for node in nodes:
         if exclusion := next(

@@ -1,14 +1,17 @@
 """Report the programs that keep data on their node, which a failover would leave behind.
 
-The nodes list such directories under `local_data` in their reports. That is not a remark, because
-the program would start on a standby, so it affects neither placement nor any procedure.
+The nodes list such directories under `local_data` in their reports. An application that is also
+under `watched_data` is *held* on that node (`daemon/state/data_holds.py`). Any other program would
+start on a standby, so its data affects neither placement nor any procedure.
 """
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping
 from typing import Final
 
+from pcsx.cib.resources.required_data import DATA, DISPENSABLE
 from pcsx.common import problem_kinds as kinds
 from pcsx.common.problems import Problem, new_problem
 from pcsx.readiness.assessment import Assessment, Grade
@@ -17,16 +20,38 @@ from pcsx.readiness.rounds import RESULTS_MAX
 from pcsx.readiness.start_checks import LocalDataFiles, Pairs
 from pcsx.text.listing import listed
 
-DATA: Final = "pcsx-data"
-"""The meta attribute that, if it is `none`, declares a program's local files dispensable."""
 _PATH_MAX: Final = 120
 _CONTAINER_VOLUME: Final = "/_data"
 """The end of the path of a volume of Docker or Podman."""
+_ANONYMOUS_VOLUME: Final = re.compile(rf".*/[0-9a-f]{{64}}{_CONTAINER_VOLUME}")
 
 
 def is_data_dispensable(meta: Pairs) -> bool:
     """Return whether a resource with the meta attributes *meta* may lose its local files."""
-    return (DATA, "none") in meta
+    return (DATA, DISPENSABLE) in meta
+
+
+def can_hold(directory: str) -> bool:
+    """Return whether *directory* can hold an application. `data=` skips anonymous volumes."""
+    return not _ANONYMOUS_VOLUME.fullmatch(directory)
+
+
+def list_holding_directories(report: StartReport, id: str) -> list[str]:
+    """Return the directories that hold the resource *id* on the node of *report*."""
+    if id not in report.get("watched_data", ()):
+        return []
+    return [*filter(can_hold, report.get("local_data", {}).get(id, ()))]
+
+
+def find_starts_without_data(reports: Mapping[str, StartReport]) -> dict[tuple[str, str], str]:
+    """Return why held applications must not start on the other nodes, by resource and node."""
+    reasons: dict[tuple[str, str], str] = {}
+    for holder, report in reports.items():
+        for id in report.get("watched_data", ()):
+            if directories := list_holding_directories(report, id):
+                why = f"its data in {listed(directories)} is only on {holder}; see pcsx status"
+                reasons |= {(id, node): why for node in reports if node != holder}
+    return reasons
 
 
 def list_directories(evidence: Mapping[str, LocalDataFiles]) -> dict[str, list[str]]:
@@ -58,11 +83,15 @@ def local_data_problems(reports: Mapping[str, StartReport]) -> Iterator[Problem]
                 "To mirror named volumes, run the recipe app with compose=, data=all and --update"
             )
 
-        text = (
-            f"{_describe(reports, id, nodes)}. {advice}. If it is dispensable, use data=none, or "
-            f"set {DATA}=none."
-        )
-        yield new_problem(kinds.LOCAL_DATA, text, nodes=nodes, resources=[id])
+        kind = kinds.LOCAL_DATA
+        text = _describe(reports, id, nodes)
+        if holders := [node for node in nodes if list_holding_directories(reports[node], id)]:
+            kind = kinds.HELD_BY_DATA
+            held = listed(_list_directories(reports, id, holders))
+            text = f"{id} cannot fail over, because its data in {held} is only on {listed(holders)}"
+
+        text += f". {advice}. If it is dispensable, use data=none, or set {DATA}=none."
+        yield new_problem(kind, text, nodes=nodes, resources=[id])
 
 
 def _nodes_with_data(reports: Mapping[str, StartReport], id: str) -> list[str]:

@@ -161,6 +161,8 @@ class StartReport(TypedDict):
     """In a precheck, the resources whose fault would move with them to any other node."""
     local_data: NotRequired[dict[str, list[str]]]
     """The directories in which each program keeps data that would not follow it; since 0.7."""
+    watched_data: NotRequired[list[str]]
+    """The applications that their `local_data` holds on this node, if they have any; since 0.8."""
     endpoints: NotRequired[dict[str, Endpoint]]
     """Where clients would reach the services, by virtual IP; since 0.7."""
 

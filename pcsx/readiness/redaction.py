@@ -109,6 +109,7 @@ class Redactor:
             "alerts": {id: why for id, why in report["alerts"].items() if id in readable},
             "disconnected": {name(id): "INTERFACE" for id in report.get("disconnected", ())},
             "local_data": {name(id): ["a directory"] for id in report.get("local_data", ())},
+            "watched_data": [*map(name, report.get("watched_data", ()))],
             "setups": {
                 name(id): {**setup, "defects": [*map(self._hide_defect, setup["defects"])]}
                 for id, setup in report["setups"].items()

@@ -125,6 +125,10 @@ class Activity:
     """Those of the `active` resources that have finished starting and have not failed."""
     reached_s: Mapping[str, int] = field(default_factory=dict)
     """When another node last reached each virtual IP on this node."""
+    watched: frozenset[str] = frozenset()
+    """The applications that local data would hold on this node."""
+    held: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    """The directories whose data holds each application on this node."""
 
     def is_stopped(self, resource: str) -> bool:
         """Return whether *resource* is known not to run here."""
@@ -188,6 +192,15 @@ class LocalDataFiles(NamedTuple):
     files: Mapping[str, str]
 
 
+class WatchedProgram(NamedTuple):
+    """The running resource of *check*, with what is too slow to look up in each search for data."""
+
+    check: StartCheck
+    data_paths: tuple[str, ...]
+    run_unit: str
+    """Both are as in `ServiceInputs`."""
+
+
 @dataclass(frozen=True, slots=True)
 class CheckCache:
     """The results that one round of checks on this node passes on to the next."""
@@ -198,6 +211,8 @@ class CheckCache:
     """The checksums of the checks whose validation has passed since the daemon started."""
     trials: Mapping[str, Trial] = field(default_factory=dict)
     local_data: Mapping[str, LocalDataFiles] = field(default_factory=dict)
+    watched_programs: tuple[WatchedProgram, ...] = ()
+    """The applications that are running without local data, and would be held if they had any."""
 
 
 class RoundResult(NamedTuple):

@@ -30,6 +30,8 @@ LEASE_EVENTS: Final = 8
 """The history records that a lost node's lease has expired, instead of a fencing by watchdog."""
 WATCHDOG_LEASES: Final = 8
 """From this level on, the log records the nodes' watchdogs, and the wait for one is shorter."""
+DATA_HOLDS: Final = 8
+"""From this level on, local data holds an application, which an upgrade may have had to move."""
 
 
 def speaks(features: Range, level: int) -> bool:

@@ -254,7 +254,7 @@ def test_volume_grows_while_in_use(cluster: VolumeCluster):
 def test_one_command_sets_the_program_up(cluster: VolumeCluster, id: str):
     # The client n3 must not be one of the servers.
     output = run(cluster, f"{recipe_for(id)} nodes=n1,n2 2>&1")
-    assert "will not follow" not in output
+    assert "cannot fail over" not in output
     assert find_node(cluster, id, "primary") == "n1"
     check_seldom(cluster, id)
 

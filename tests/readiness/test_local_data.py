@@ -1,6 +1,10 @@
-"""A program with local data is never rated checked or tested, but still fails over."""
+"""Local data holds an application. Any other program fails over, but is never rated checked."""
 
-from pcsx.readiness.local_data import is_data_dispensable, list_directories
+from pcsx.readiness.local_data import (
+    find_starts_without_data,
+    is_data_dispensable,
+    list_directories,
+)
 from pcsx.readiness.redaction import Redactor
 from pcsx.readiness.reports import empty_report, find_failing_starts
 from pcsx.readiness.start_checks import LocalDataFiles
@@ -44,3 +48,12 @@ def test_directory_that_a_program_has_named_cannot_control_the_terminal_or_fill_
     evidence = {"web": LocalDataFiles("", {"/a\x1b[2J\n" + "b" * 4000: ""})}
     (shown,) = list_directories(evidence)["web"]
     assert shown.startswith("/a?[2J?bbb") and len(shown) < 200
+
+
+def test_watched_application_is_held_except_by_an_anonymous_volume():
+    watched = empty_report() | {"watched_data": ["web"]}
+    assert [*find_starts_without_data({"b": watched | DATA, "c": empty_report()})] == [("web", "c")]
+    assert not find_starts_without_data({"b": empty_report() | DATA, "c": empty_report()})
+
+    anonymous = {"local_data": {"web": [f"/var/lib/docker/volumes/{'ab' * 32}/_data"]}}
+    assert not find_starts_without_data({"b": watched | anonymous, "c": empty_report()})

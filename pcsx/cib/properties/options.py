@@ -503,8 +503,8 @@ META: Final = _table((
     ),
     Option(
         "pcsx-data", Kind.CHOICE, "",
-        "Set to 'none' if a program does not need the files on its node after a failover",
-        ("none",), own=True,
+        "Whether local files keep a program on its node ('required'), or are dispensable ('none')",
+        ("required", "none"), own=True,
     ),
     Option(
         "pcsx-compare-files", Kind.STRING, "",

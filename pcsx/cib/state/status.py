@@ -71,6 +71,12 @@ It has no reasons, because they can quote parameters that the reader is not allo
 LAST_NODE_OF = "#last-node-of"
 """A transient attribute with the ids of the stopped primitives that ran here before a restart."""
 
+DATA_ON = "#data-on:"
+"""Prefix of the transient attribute that names the only node with a primitive's local data.
+
+The primitive's id follows. Every member has it, because that node may be offline.
+"""
+
 WAITS_FOR_STORAGE = "#waits-for-storage"
 """A transient attribute with the ids of suspended storage, and of the primitives that use it."""
 

@@ -1,17 +1,20 @@
 """Search this machine for data that a running program would leave behind in a failover.
 
 There are three kinds of evidence: a file that the program has open for writing, a file in its state
-directory, and a file that has changed since its start in a directory that it refers to. The search
-runs in the child process of a round of checks. `readiness/machine/data_files.py` has its rules.
+directory, and a file that has changed since its start in a directory that it refers to. For a job,
+it is a file that its last run has left. The search runs in a child process of the daemon, and
+`readiness/machine/data_files.py` has its rules.
 """
 
 from __future__ import annotations
 
 import os
+import pwd
+import re
 import stat
 import time
 from collections import deque
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from itertools import islice
 from pathlib import Path
@@ -19,13 +22,14 @@ from typing import Final
 
 from pcsx.agents.invoke import unit_of_resource
 from pcsx.errors import PcsxError
-from pcsx.readiness.local_data import is_data_dispensable
+from pcsx.readiness.local_data import can_hold, is_data_dispensable, list_directories
 from pcsx.readiness.machine import agents, data_files
 from pcsx.readiness.machine.data_files import FileSystems, parse_mounts
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import is_within
-from pcsx.readiness.start_checks import Activity, LocalDataFiles, StartCheck
-from pcsx.services.catalog import CONTAINER_AGENTS, WEB_SERVERS
+from pcsx.readiness.model import StartReport
+from pcsx.readiness.start_checks import Activity, LocalDataFiles, StartCheck, WatchedProgram
+from pcsx.services.catalog import CONTAINER_AGENTS, SCHEDULED_AGENTS, WEB_SERVERS
 
 PROCESSES_MAX: Final = 32
 DESCRIPTORS_MAX: Final = 1024
@@ -35,42 +39,106 @@ ENTRIES_MAX: Final = 2000
 """How many entries each search of a directory reads, those nearest to its top first."""
 DIRECTORIES_MAX: Final = 4
 """How many directories are reported for a resource."""
+_TIME_ERROR_S: Final = 0.05
+"""Files are stamped by a coarse clock."""
 _CGROUP_ROOTS: Final = ("/sys/fs/cgroup", "/sys/fs/cgroup/unified", "/sys/fs/cgroup/systemd")
 
 
-def find_local_data(
-    checks: Sequence[StartCheck],
-    node: MachineFacts,
-    activity: Activity,
-    previous: Mapping[str, LocalDataFiles],
-) -> dict[str, LocalDataFiles]:
-    """Return the evidence of local data by resource. *previous* is that of the last round."""
-    evidence = {}
-    for check in filter(_is_searched, checks):
-        storage = _describe_storage(check, node)
-        definition = repr((check.agent, check.params, check.mounts, check.links, check.providers))
+class DataSearch:
+    """The search of one round of *checks*. *previous* is the evidence of the last round."""
+
+    def __init__(
+        self,
+        checks: Sequence[StartCheck],
+        node: MachineFacts,
+        activity: Activity,
+        previous: Mapping[str, LocalDataFiles],
+    ) -> None:
+        self._node = node
+        self._activity = activity
+
+        self.evidence: dict[str, LocalDataFiles] = {}
+        self.watched_programs: tuple[WatchedProgram, ...] = ()
+        """As in `CheckCache`."""
+        self._watched: list[str] = []
+        for check in filter(_is_searched, checks):
+            self._search(check, previous.get(check.resource))
+
+    def add_to(self, report: StartReport) -> None:
+        """Add the result to this node's *report*."""
+        if self.evidence:
+            report["local_data"] = list_directories(self.evidence)
+        if self._watched:
+            report["watched_data"] = self._watched
+
+    def _search(self, check: StartCheck, earlier: LocalDataFiles | None) -> None:
+        id = check.resource
+        storage = _describe_storage(check, self._node)
 
         # Evidence lasts as long as its file. Otherwise a restart would turn the status green, and
         # so would the very move that has left the data behind.
         files: dict[str, str] = {}
-        earlier = previous.get(check.resource)
-        if earlier is not None and earlier.definition == definition:
+        if earlier is not None and earlier.definition == _describe_definition(check):
             files = {
                 directory: path
                 for directory, path in earlier.files.items()
                 if storage.is_local(os.path.realpath(path)) and os.path.isfile(path)
             }
 
+        # A hold also outlasts this daemon, and a new version of the program.
+        files |= _search_mounts(self._activity.held.get(id, ()), storage)
+
         # A standby is not searched, because a mount may hide its files once the service starts.
-        if check.resource in activity.running:
+        program = None
+        if id in self._activity.running:
             with suppress(PcsxError):  # the unit's own checks report that systemd does not respond
-                files |= _search_mounts(agents.find_inputs(check, node).data_paths, storage)
-                if check.agent not in CONTAINER_AGENTS:
-                    files |= _search_unit(check, node, storage)
+                inputs = agents.find_inputs(check, self._node)
+                program = WatchedProgram(check, inputs.data_paths, inputs.run_unit)
+                files |= _search_program(program, self._node, storage)
 
         if files:
-            evidence[check.resource] = LocalDataFiles(definition, _outermost(files))
+            self.evidence[id] = LocalDataFiles(_describe_definition(check), _outermost(files))
+
+        if id in self._activity.watched:
+            is_holding = any(map(can_hold, files))
+            if program is not None or (is_holding and id in self._activity.held):
+                self._watched.append(id)
+            if program is not None and not is_holding:
+                # Or the data that holds nothing would be news in each search.
+                paths = tuple(filter(can_hold, program.data_paths))
+                self.watched_programs += (program._replace(data_paths=paths),)
+
+
+def find_first_data(
+    programs: Sequence[WatchedProgram], node: MachineFacts
+) -> dict[str, LocalDataFiles]:
+    """Return the evidence for those of *programs* that have local data by now."""
+    evidence = {}
+    for program in programs:
+        check = program.check
+        with suppress(PcsxError):
+            if files := _search_program(program, node, _describe_storage(check, node)):
+                evidence[check.resource] = LocalDataFiles(
+                    _describe_definition(check), _outermost(files)
+                )
     return evidence
+
+
+def _describe_definition(check: StartCheck) -> str:
+    return repr((check.agent, check.params, check.mounts, check.links, check.providers))
+
+
+def _search_program(
+    program: WatchedProgram, node: MachineFacts, storage: FileSystems
+) -> dict[str, str]:
+    """Return a data file of the running *program* for each directory that has one."""
+    if program.check.agent in SCHEDULED_AGENTS:
+        return _search_last_run(program, node, storage) if program.run_unit else {}
+
+    files = _search_mounts(program.data_paths, storage)
+    if program.check.agent not in CONTAINER_AGENTS:
+        files |= _search_unit(program.check, node, storage)
+    return files
 
 
 def _is_searched(check: StartCheck) -> bool:
@@ -78,7 +146,7 @@ def _is_searched(check: StartCheck) -> bool:
     if check.is_clone or check.agent[2].removesuffix(".service") in WEB_SERVERS:
         return False
     unit = unit_of_resource(check.agent, check.resource)
-    is_program = unit.endswith(".service") or check.agent in CONTAINER_AGENTS
+    is_program = unit.endswith(".service") or check.agent in (*CONTAINER_AGENTS, *SCHEDULED_AGENTS)
     return is_program and not is_data_dispensable(check.meta)
 
 
@@ -101,11 +169,11 @@ def _outermost(files: Mapping[str, str]) -> dict[str, str]:
 
 
 def _search_mounts(paths: Sequence[str], storage: FileSystems) -> dict[str, str]:
-    """Return a data file for each of the *paths* that a container mounts for writing."""
+    """Return a data file for each of the *paths*, such as a container's mounts, that has one."""
     files = {}
     for path in filter(storage.is_local, paths):
         root = os.path.realpath(path)
-        if storage.is_local(root) and (file := _find_data_file(root, storage, since_s=0)):
+        if storage.is_local(root) and (file := _find_file(root, storage)):
             files[root] = file
     return files
 
@@ -117,8 +185,7 @@ def _search_unit(check: StartCheck, node: MachineFacts, storage: FileSystems) ->
     pids = _list_processes(unit.get("ControlGroup", ""))
 
     # This is when the start began, so what the program wrote while it was starting counts too.
-    started_us = int(unit.get("InactiveExitTimestampMonotonic") or 0)
-    started_s = time.time() - time.monotonic() + started_us / 1e6
+    started_s = _read_time(unit, "InactiveExitTimestampMonotonic")
 
     paths = [f"/var/lib/{name}" for name in unit.get("StateDirectory", "").split()]
     paths += (path.lstrip("-+") for path in unit.get("ReadWritePaths", "").split())
@@ -131,12 +198,18 @@ def _search_unit(check: StartCheck, node: MachineFacts, storage: FileSystems) ->
     for pid in pids:
         paths += _referenced_paths(pid, with_customary=not has_storage)
 
+    has_root = _has_root_process(pids)
+
+    def is_written(status: os.stat_result) -> bool:
+        # An administrator's deployment into the program's directory is not its data.
+        return status.st_mtime > started_s and (has_root or status.st_uid != 0)
+
     files = {}
     for root in _choose_roots(paths, storage):
         if not has_storage and data_files.is_state_directory(root) and os.path.isdir(root):
-            if path := _find_data_file(root, storage, since_s=0):
+            if path := _find_file(root, storage):
                 files[root] = path
-        elif path := _find_data_file(root, storage, since_s=started_s):
+        elif path := _find_file(root, storage, is_written):
             files[_top_directory(path, root)] = path
 
     for pid in pids:
@@ -144,6 +217,48 @@ def _search_unit(check: StartCheck, node: MachineFacts, storage: FileSystems) ->
             if data_files.is_data(path) and storage.is_local(path) and os.path.isfile(path):
                 files.setdefault(os.path.dirname(path), path)
     return files
+
+
+def _search_last_run(
+    program: WatchedProgram, node: MachineFacts, storage: FileSystems
+) -> dict[str, str]:
+    """Return a file that a job's last run has left, for each of its directories that has one."""
+    unit = node.unit_properties("unit-data", program.run_unit)
+    began_s = _read_time(unit, "InactiveExitTimestampMonotonic")
+    ended_s = _read_time(unit, "InactiveEnterTimestampMonotonic")
+
+    # A run that is in progress may still upload and delete its files.
+    if not int(unit.get("InactiveExitTimestampMonotonic") or 0) or ended_s < began_s:
+        return {}
+
+    uid = _find_uid(unit.get("User", ""))
+
+    def is_output(status: os.stat_result) -> bool:
+        # The job may only read the directory, while its service writes there. A copy can keep its
+        # original's modification time, but not the time of the inode.
+        is_of_run = began_s - _TIME_ERROR_S <= status.st_ctime <= ended_s + _TIME_ERROR_S
+        return is_of_run and status.st_uid == uid
+
+    files = {}
+    paths = [
+        *program.data_paths,
+        *(f"/var/lib/{name}" for name in unit.get("StateDirectory", "").split()),
+    ]
+    for root in _choose_roots(paths, storage):
+        if path := _find_file(root, storage, is_output):
+            files[_top_directory(path, root)] = path
+    return files
+
+
+def _read_time(unit: Mapping[str, str], name: str) -> float:
+    """Return the monotonic timestamp *name* of a *unit* as Unix time."""
+    return time.time() - time.monotonic() + int(unit.get(name) or 0) / 1e6
+
+
+def _find_uid(user: str) -> int | None:
+    with suppress(KeyError):
+        return int(user) if user.isdecimal() else pwd.getpwnam(user or "root").pw_uid
+    return None
 
 
 def _list_processes(cgroup: str) -> list[str]:
@@ -157,6 +272,16 @@ def _list_processes(cgroup: str) -> list[str]:
             with suppress(OSError):
                 pids += Path(directory, "cgroup.procs").read_text().split()
     return [*dict.fromkeys(pids)][:PROCESSES_MAX]
+
+
+def _has_root_process(pids: Sequence[str]) -> bool:
+    """Return whether one of the processes *pids* can create files as root, or none is known."""
+    uids = set()
+    for pid in pids:
+        with suppress(OSError):
+            status = Path(f"/proc/{pid}/status").read_bytes()
+            uids.update(re.findall(rb"(?m)^Uid:\s+\d+\s+(\d+)", status))
+    return not uids or b"0" in uids
 
 
 def _files_open_for_writing(pid: str) -> Iterator[str]:
@@ -192,7 +317,7 @@ def _referenced_paths(pid: str, *, with_customary: bool) -> list[str]:
     if name := os.path.basename(program):
         paths += (f"/var/lib/{name}", f"{home}/.local/share/{name}")
     # The home of a person has many files that are not the program's.
-    if data_files.is_state_directory(home):
+    if data_files.is_state_directory(home) and not data_files.is_shared_home(home):
         paths.append(home)
     return paths
 
@@ -211,15 +336,17 @@ def _choose_roots(paths: Sequence[str], storage: FileSystems) -> list[str]:
     return roots[:SEARCHES_MAX]
 
 
-def _find_data_file(root: str, storage: FileSystems, since_s: float) -> str:
-    """Return a data file at or below *root* that was modified after *since_s*, or ""."""
+def _find_file(
+    root: str, storage: FileSystems, is_wanted: Callable[[os.stat_result], bool] = lambda _: True
+) -> str:
+    """Return a data file at or below *root* whose status *is_wanted*, or ""."""
     for path in islice(_walk(root, storage), ENTRIES_MAX):
         if not data_files.is_data(path) or data_files.looks_installed(path):
             continue
         with suppress(OSError):
             status = os.lstat(path)
             is_plain = stat.S_ISREG(status.st_mode) and not status.st_mode & stat.S_IXUSR
-            if is_plain and status.st_size and status.st_mtime > since_s:
+            if is_plain and status.st_size and is_wanted(status):
                 return path
     return ""
 

@@ -19,17 +19,17 @@ from typing import Final, TypeVar
 
 from pcsx.cib.alerting.alerts import alert_recipients
 from pcsx.daemon.border import reading_input
-from pcsx.daemon.effects import CheckStarts, Forecast
-from pcsx.daemon.events import LossesSimulated, StartsChecked
+from pcsx.daemon.effects import CheckStarts, Forecast, SearchLocalData
+from pcsx.daemon.events import LossesSimulated, Searched, StartsChecked
 from pcsx.daemon.io.alert_files import find_missing_alert_files
-from pcsx.daemon.io.local_data import find_local_data
+from pcsx.daemon.io.local_data import DataSearch, find_first_data
 from pcsx.daemon.io.start_checks import check_all
 from pcsx.daemon.io.threads import in_a_thread
 from pcsx.errors import Failed, PcsxError
-from pcsx.readiness.local_data import list_directories
 from pcsx.readiness.partial_forecast import ForecastResult, update_forecast
 from pcsx.readiness.prechecks import run_precheck
 from pcsx.readiness.start_checks import CheckCache, RoundResult, StartCheck, start_checks
+from pcsx.services.catalog import CONTAINER_AGENTS
 from pcsx.system.realtime import die_with_parent
 from pcsx.tools.local.limits import result_of, start_child, wait_for_child
 from pcsx.tools.local.local_facts import facts_of_host
@@ -55,10 +55,14 @@ class ReadinessWork:
         """The pids of the running forecasts. Only the newest forecast is needed."""
         self._check_slots = asyncio.Semaphore(CHECKS_MAX)
 
-    async def run(self, order: Forecast | CheckStarts) -> LossesSimulated | StartsChecked:
+    async def run(
+        self, order: Forecast | CheckStarts | SearchLocalData
+    ) -> LossesSimulated | StartsChecked | Searched:
         """Run the job *order*; return the event with its result, or with its error."""
         if isinstance(order, Forecast):
             return LossesSimulated(order.job, await _result_or_error(self._simulate(order)))
+        if isinstance(order, SearchLocalData):
+            return Searched(order.job, await _result_or_error(self._search_data(order)))
         return StartsChecked(order.job, await _result_or_error(self._check(order)))
 
     async def _simulate(self, order: Forecast) -> ForecastResult:
@@ -80,6 +84,11 @@ class ReadinessWork:
             pid, pipe = _fork(partial(self._check_in_child, order), nice)
             return await _await_result(pid, pipe, RoundResult)
 
+    async def _search_data(self, order: SearchLocalData) -> object:
+        # At full priority, because a busy application is the one that has data.
+        pid, pipe = _fork(lambda: find_first_data(order.programs, facts_of_host(order.host)), 0)
+        return await _await_result(pid, pipe, dict)
+
     def _check_in_child(self, order: CheckStarts) -> RoundResult:
         cib = order.read()
         checks = start_checks(cib, order.wall, order.host.node)
@@ -97,15 +106,29 @@ class ReadinessWork:
         if order.read_committed is not None:  # a precheck, which caches nothing
             committed = start_checks(order.read_committed(), order.wall, order.host.node)
             report = run_precheck(checks, committed, order.activity, order.resources, run)
+
+            # A move must not leave behind what a program has written since the last search. A
+            # stack has few places for that, which its recipe knows, and takes too long to inspect.
+            moving = order.activity.watched.intersection(order.resources)
+            selected = [
+                check
+                for check in checks
+                if check.resource in moving and check.agent not in CONTAINER_AGENTS
+            ]
+            activity = replace(order.activity, running=moving)
+            DataSearch(selected, facts_of_host(order.host), activity, {}).add_to(report)
             return RoundResult(report, CheckCache())
         result = run(checks)
         result.report["alerts"] = find_missing_alert_files(alert_recipients(cib, order.wall))
 
-        node = facts_of_host(order.host)
-        evidence = find_local_data(checks, node, order.activity, order.cache.local_data)
-        if evidence:
-            result.report["local_data"] = list_directories(evidence)
-        return RoundResult(result.report, replace(result.cache, local_data=evidence))
+        search = DataSearch(
+            checks, facts_of_host(order.host), order.activity, order.cache.local_data
+        )
+        search.add_to(result.report)
+        cache = replace(
+            result.cache, local_data=search.evidence, watched_programs=search.watched_programs
+        )
+        return RoundResult(result.report, cache)
 
 
 async def _result_or_error(job: Awaitable[_T]) -> _T | PcsxError:

@@ -518,7 +518,7 @@ class World:
     def _background_work(self, effect: out.Effect) -> Awaitable[None] | None:
         """Return the work for an *effect* that must wait for a disk, a child or the network."""
         match effect:
-            case out.Forecast() | out.CheckStarts():
+            case out.Forecast() | out.CheckStarts() | out.SearchLocalData():
                 return self._evaluate(effect)
             case out.Search():
                 return self._search(effect)
@@ -785,7 +785,7 @@ class World:
                 failure = f"{error}" or type(error).__name__
         self.feed(events.KeysWritten(order.keys, failure))
 
-    async def _evaluate(self, order: out.Forecast | out.CheckStarts) -> None:
+    async def _evaluate(self, order: out.Forecast | out.CheckStarts | out.SearchLocalData) -> None:
         self.feed(await self._readiness_work.run(order))
 
     async def _search(self, order: out.Search) -> None:

@@ -25,6 +25,7 @@ from pcsx.daemon.alerts.incident_alerts import IncidentAlerts
 from pcsx.daemon.alerts.problem_events import ProblemEvents
 from pcsx.daemon.changes.abandoned_restarts import AbandonedRestarts
 from pcsx.daemon.changes.cib_members import CibMembers
+from pcsx.daemon.changes.data_hold_writer import DataHoldWriter
 from pcsx.daemon.changes.last_node_writer import LastNodeWriter
 from pcsx.daemon.changes.unblocking import Unblocking
 from pcsx.daemon.changes.unconfirmed_changes import TimedUndo
@@ -78,6 +79,7 @@ from pcsx.daemon.ports.part import (
     CibApplied,
 )
 from pcsx.daemon.ports.proposals import Proposals
+from pcsx.daemon.readiness.data_watch import DataWatch
 from pcsx.daemon.readiness.fence_evidence import FenceEvidence
 from pcsx.daemon.readiness.forecasts import Forecasts
 from pcsx.daemon.readiness.local_faults import LocalFaults
@@ -310,8 +312,16 @@ class MemberComponents:
         add(Forecasts(state, own_report, job_ids, lambda: controller.at_rest))
         add(ReachProbes(state, own_report, proposals, member_port, job_ids))
         self.readiness_checks = add(
-            ReadinessChecks(state, local, own_report, job_ids, cluster_key=lambda: rotation.keys[0])
+            ReadinessChecks(
+                state,
+                local,
+                own_report,
+                job_ids,
+                cluster_key=lambda: rotation.keys[0],
+                boot=boot.counter,
+            )
         )
+        add(DataWatch(local.executor.host, self.readiness_checks, job_ids))
         self._observers = add(ServiceObservers(state, local, own_report, member_port, job_ids))
         add(SuspendedStorage(state, local, own_report))
         add(WriteProbes(state, local, own_report, member_port, job_ids))
@@ -320,6 +330,7 @@ class MemberComponents:
         self.shared_waits = add(SharedWaits(own_report, partial(own_waits, state, controller)))
         self.local_faults = LocalFaults(state, ring, own_report)
         add(LastNodeWriter(state, proposals))
+        add(DataHoldWriter(state, proposals, member_port))
         add(Unblocking(proposals, member_port))
         remote_reports = add(RemoteReports(writer, local, takeover, member_port))
 

@@ -348,6 +348,7 @@ class Member(MemberComponents):
                 case port.ConfigCommitted(index, config):
                     self.config_index = index
                     effects += self._on_config_committed(config, now)
+                    effects += self.member_port.publish(effect, now)
                     waiters = self._snapshot_waiters
                     self._snapshot_waiters = []
                     for callback in waiters:

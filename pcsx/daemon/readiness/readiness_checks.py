@@ -17,6 +17,7 @@ from dataclasses import replace
 from typing import Final
 
 from pcsx.cib import Cib
+from pcsx.cib.resources.required_data import list_requiring_data
 from pcsx.daemon.effects import CheckStarts, Effect
 from pcsx.daemon.events import StartsChecked
 from pcsx.daemon.executor.local_node import LocalNode
@@ -27,6 +28,7 @@ from pcsx.daemon.ports.part import CibApplied, MemberPart, MessageHandler, NewsH
 from pcsx.daemon.readiness.service_runs import ServiceRuns
 from pcsx.daemon.readiness.start_recovery import StartRecovery
 from pcsx.daemon.state.cluster_state import ClusterState
+from pcsx.daemon.state.ledger import Admitted
 from pcsx.daemon.state.messages import AttributesChanged, OperationFinished
 from pcsx.daemon.state.readiness_reports import READINESS, encoded, readiness_basis, readiness_of
 from pcsx.errors import PcsxError
@@ -35,7 +37,9 @@ from pcsx.readiness.drift import Drift, find_drift
 from pcsx.readiness.model import StartReport
 from pcsx.readiness.prechecks import FRESH_MAX
 from pcsx.readiness.reports import FAULTS, INVALID, collect_remarks, empty_report
-from pcsx.readiness.start_checks import Activity, CheckCache
+from pcsx.readiness.start_checks import Activity, CheckCache, LocalDataFiles, WatchedProgram
+from pcsx.ring import port
+from pcsx.ring.feature_levels import DATA_HOLDS
 from pcsx.ring.port import Note, Priority
 from pcsx.values import Now
 
@@ -57,7 +61,7 @@ class ReadinessChecks(MemberPart):
     """Starts the rounds of checks, one at a time, and publishes their reports.
 
     *job_ids* returns ids for background jobs whose results go to the given callback.
-    *cluster_key* returns the active key that all members share.
+    *cluster_key* returns the active key that all members share. *boot* is this daemon's run.
     """
 
     def __init__(
@@ -67,7 +71,9 @@ class ReadinessChecks(MemberPart):
         own_report: OwnReport,
         job_ids: Callable[[EventHandler], Iterator[int]],
         cluster_key: Callable[[], bytes],
+        boot: int,
     ) -> None:
+        self._boot = boot
         self._cluster_key = cluster_key
         self._cluster_state = cluster_state
         self._local = local
@@ -84,6 +90,8 @@ class ReadinessChecks(MemberPart):
         """Whether a configuration change is waiting for its round, which must not be postponed."""
 
         self._check_cache = CheckCache()
+        self._watched: frozenset[str] = frozenset()
+        """The result of `_list_watched` when the last round began."""
         self.runs = ServiceRuns(local)
         self._comparison = StandbyComparison()
         self._recovery = StartRecovery(local.attributes)
@@ -113,7 +121,37 @@ class ReadinessChecks(MemberPart):
 
     def news_handlers(self) -> Mapping[type, NewsHandler]:
         """Return the handlers of a new configuration, and of this node's first view."""
-        return {CibApplied: self._on_cib_changed, StatusStored: self._on_status}
+        return {
+            CibApplied: self._on_cib_changed,
+            StatusStored: self._on_status,
+            Admitted: self._on_watch_changed,
+            port.ConfigCommitted: self._on_watch_changed,
+        }
+
+    @property
+    def watched_programs(self) -> tuple[WatchedProgram, ...]:
+        """Return the applications whose first local data must be noticed before the next round."""
+        return self._check_cache.watched_programs
+
+    def add_local_data(self, evidence: Mapping[str, LocalDataFiles], now: Now) -> list[Effect]:
+        """Begin a round that publishes the new *evidence*."""
+        local_data = {**self._check_cache.local_data, **evidence}
+        self._check_cache = replace(self._check_cache, local_data=local_data)
+        self._changed_resources.update(evidence)
+        self._due_ms = now.ms
+        return []
+
+    def _on_watch_changed(self, _news: object, now: Now) -> list[Effect]:
+        return self.check_soon(now) if self._list_watched() != self._watched else []
+
+    def _list_watched(self) -> frozenset[str]:
+        """Return the applications that local data would hold here."""
+        # While the log is replayed, a hold may still be unknown, and the report would release it.
+        state = self._cluster_state
+        is_current = state.ledger.boots.is_admitted(state.me, self._boot)
+        if state.config.level < DATA_HOLDS or not is_current:
+            return frozenset()
+        return list_requiring_data(state.ledger.replica.cib)
 
     def _config_key(self) -> bytes:
         """Return the key for the digests of configuration files, which is the same on all nodes."""
@@ -186,7 +224,11 @@ class ReadinessChecks(MemberPart):
         host = self._local.executor.host
         present = self.runs.activity()
         # A precheck reads from the runs which address each virtual IP holds.
-        activity = Activity(present.active, runs=present.runs if resources else {})
+        activity = Activity(
+            present.active,
+            runs=present.runs if resources else {},
+            watched=self._list_watched() & present.running,
+        )
         # An API may have gone down since the last round, and an address would then not move.
         cache = _without_perishable(self._check_cache)
         if len(resources) <= FRESH_MAX:
@@ -253,12 +295,19 @@ class ReadinessChecks(MemberPart):
         self._round_clients = self._next_round_clients
         self._next_round_clients = []
         self._has_config_changed = False
+
+        # Until this round has ended, a failover would not know of such an application's data.
+        self._watched = self._list_watched()
+        is_urgent = not self._watched.isdisjoint(self._changed_resources)
         self._changed_resources = set()
 
         host = self._local.executor.host
-        activity = self.runs.activity()
+        held = {
+            id: hold.directories for id, hold in state.data_holds.items() if hold.node == state.me
+        }
+        activity = replace(self.runs.activity(), watched=self._watched, held=held)
         job = next(self._jobs)
-        is_awaited = bool(self._round_clients)
+        is_awaited = bool(self._round_clients) or is_urgent
         return [
             CheckStarts(
                 job,

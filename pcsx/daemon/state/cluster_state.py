@@ -38,7 +38,9 @@ from pcsx.cib.nodes.remote import (
 )
 from pcsx.cib.properties.cluster_options import ClusterOptions, QuorumPolicy, cluster_options
 from pcsx.cib.resources.duplicable import Declarations, read_declarations
+from pcsx.cib.resources.required_data import list_requiring_data
 from pcsx.cib.state.status import (
+    DATA_ON,
     HELD,
     HOLDS_QUORUM,
     NO_WATCHDOG,
@@ -56,6 +58,7 @@ from pcsx.cib.state.tickets import State
 from pcsx.cib.state.uncommitted_tickets import UncommittedChange, apply_changes, changes_in
 from pcsx.common.fencing_hardware import DEVICE_FAULTS, WATCHDOG_HEALTH, WatchdogHealth
 from pcsx.common.lean import dataclass
+from pcsx.daemon.state.data_holds import DataHold
 from pcsx.daemon.state.duplicates import copy_attributes, stray_attributes
 from pcsx.daemon.state.fence_limits import (
     causes_of,
@@ -504,6 +507,7 @@ class ClusterState:
         copies = self._copy_attributes()
         unreachable = unreachable_by_node(self.ledger.reach_records.values())
         returning = last_node_attributes(self.ledger.last_nodes, self.node_table.nodes)
+        holders = {DATA_ON + id: self.name_of(hold.node) for id, hold in self.data_holds.items()}
 
         for node in self.config.nodes:
             state = self.node_table.state(
@@ -525,7 +529,7 @@ class ClusterState:
                 state = self._without_duplicable(state, node.id)
                 state = with_known_faults(state, self.known_faults, unreachable.get(node.id, ()))
                 state = with_attributes(state, replicas.get(state.id, {}) | copies.get(node.id, {}))
-                state = with_attributes(state, returning.get(node.id, {}))
+                state = with_attributes(state, returning.get(node.id, {}) | holders)
                 states.append(left_alone(state) if is_held else state)
 
         states += [self._remote_state(remote, cut_off) for remote in remotes]
@@ -541,6 +545,13 @@ class ClusterState:
             tuple((name, tuple(sorted(state.items()))) for name, state in self.tickets.items()),
             "".join(entry.text for entry in self.unfinished_removals()),
         )
+
+    @property
+    def data_holds(self) -> dict[str, DataHold]:
+        """Return the holds that apply. A change ends one at once, before the log records that."""
+        holds = self.ledger.data_holds
+        required = list_requiring_data(self.ledger.replica.cib) if holds else ()
+        return {id: hold for id, hold in holds.items() if id in required}
 
     def _copy_attributes(self) -> dict[int, dict[str, str]]:
         nodes = self.node_table.nodes

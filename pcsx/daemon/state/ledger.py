@@ -30,6 +30,7 @@ from pcsx.common.lean import dataclass
 from pcsx.daemon.state.boots import Boots
 from pcsx.daemon.state.broken_standbys import StandbyFailed, restore_failures
 from pcsx.daemon.state.compression import packed, unpacked
+from pcsx.daemon.state.data_holds import DataHold
 from pcsx.daemon.state.event_history import EventHistory, HistoryEvent, HistoryWritten
 from pcsx.daemon.state.failure_fencings import CausesForgotten, FailureFencings, FencingCause
 from pcsx.daemon.state.incidents import IncidentComposed, IncidentDelivered, Incidents
@@ -266,6 +267,7 @@ Fact = (
     | LastNodesChanged
     | JobRecordSwapped
     | WatchdogAnnounced
+    | DataHold
 )
 
 _CODEC: Final[Codec[Fact]] = Codec(
@@ -309,6 +311,7 @@ _CODEC: Final[Codec[Fact]] = Codec(
         111: JobRecordSwapped,
         # From level 8 on:
         120: WatchdogAnnounced,
+        125: DataHold,
     },
 )
 
@@ -409,6 +412,8 @@ class Ledger:
         self.claims = OwnershipRecord()
         self.last_nodes: dict[str, tuple[int, int]] = {}
         """The node on which each resource has run last, and its boot (`last_nodes.py`)."""
+        self.data_holds: dict[str, DataHold] = {}
+        """The applications that stay on the node with their local data."""
         self.tickets: dict[str, dict[str, str]] = {}
         """The state of each ticket known at this site."""
         self.remotes = RemoteRegistry()
@@ -490,6 +495,10 @@ class Ledger:
                 for resource in deleted:
                     self.last_nodes.pop(resource, None)
                 self.last_nodes |= {resource: (node, boot) for resource, node, boot in running}
+            case DataHold(resource, directories=()):
+                self.data_holds.pop(resource, None)
+            case DataHold(resource):
+                self.data_holds[resource] = fact
             case JobRecordSwapped():
                 self.job_records.apply(index, fact)
             case TicketDecided():
@@ -660,6 +669,8 @@ class Ledger:
             plain["claims"] = claims
         if self.last_nodes:
             plain["last_nodes"] = sorted(self.last_nodes.items())
+        if self.data_holds:
+            plain["data_holds"] = [astuple(hold) for _, hold in sorted(self.data_holds.items())]
         if self.job_records:
             plain["job_records"] = self.job_records.to_json()
         if self.event_history.count:
@@ -715,6 +726,8 @@ class Ledger:
         ledger.reach_records = {record.address: record for record in records}
         ledger.claims = OwnershipRecord(Claim(*row) for row in plain.get("claims", ()))
         ledger.last_nodes = {id: (node, boot) for id, (node, boot) in plain.get("last_nodes", ())}
+        for id, node, directories in plain.get("data_holds", ()):
+            ledger.data_holds[id] = DataHold(id, node, tuple(directories))
         if "story" in plain:
             ledger.event_history = EventHistory.from_json(plain["story"])
             ledger.incidents = Incidents(plain["incidents"])

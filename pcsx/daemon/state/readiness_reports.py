@@ -107,9 +107,12 @@ def forecast_basis(cluster_state: ClusterState) -> str:
         if node.is_shown
     ]
     failing_starts = find_failing_starts(readiness_of(cluster_state))
-    return checksum_of(
-        [repr((version.admin_epoch, version.epoch, present, failing_starts)).encode()]
-    )
+    inputs: tuple[object, ...] = (version.admin_epoch, version.epoch, present, failing_starts)
+
+    # Only if there are any, because nodes of release 0.7 must compute the same checksum.
+    if holds := cluster_state.data_holds:
+        inputs += (sorted((id, hold.node) for id, hold in holds.items()),)
+    return checksum_of([repr(inputs).encode()])
 
 
 def forecast_of(cluster_state: ClusterState) -> ForecastReport | None:

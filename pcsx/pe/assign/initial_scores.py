@@ -1,7 +1,7 @@
 """Fill each resource's node scores before placement begins.
 
-The scores come from shutdown locks, location constraints, stickiness, failures that have reached
-`migration-threshold`, and `resource-discovery=exclusive`.
+The scores come from shutdown locks, local data, location constraints, stickiness, failures that
+have reached `migration-threshold`, and `resource-discovery=exclusive`.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ from typing import Final
 from pcsx.cib.evaluate import integer_of
 from pcsx.pe.actions.make import ensure_action
 from pcsx.pe.assign.check_failures import apply_check_failures
+from pcsx.pe.assign.data_holds import apply_data_holds
 from pcsx.pe.assign.preferences import applies
 from pcsx.pe.explain.notes import note
 from pcsx.pe.health.checks import has_failed_checks_too_often
@@ -42,6 +43,7 @@ def prepare_scores(work: WorkingSet) -> None:
     """Write all initial preferences and bans into the score tables, in Pacemaker's order."""
     if work.options.shutdown_lock:
         _apply_locks(work)
+    apply_data_holds(work)
     for location in reversed(work.locations):
         apply_location(location, location.rsc)
     for top in work.resources:

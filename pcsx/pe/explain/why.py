@@ -655,6 +655,9 @@ class Explainer:
                 yield f"resource-stickiness {facts[0]}, because it is active there", 1
             case Why.STANDBY_AFTER_FAILURE if is_this_node:
                 yield str(facts[0]), -1
+            case Why.DATA_ELSEWHERE if is_this_node:
+                release = f"pcsx resource meta {reason.resource} pcsx-data=none"
+                yield f"its local data is on {facts[0]} (to do without it, run {release})", -1
             case Why.LOCKED if not is_this_node:
                 yield f"it is locked to {reason.node}, which was shut down (shutdown-lock)", -1
             case Why.COLOCATED | Why.COLOCATED_APART:

@@ -16,7 +16,15 @@ _VOLATILE_DIRECTORIES: Final = re.compile(
     r"/(run|tmp|dev|proc|sys|var/(run|lock|tmp|log|cache|crash|lib/systemd))(/|$)"
     r"|/var/lib/containers/storage(?!/volumes/.)"
 )
-_DISPENSABLE_DIRECTORY: Final = re.compile(r"\.?(logs?|caches?|te?mp)|.*[-_]cache_*|__pycache__")
+_REBUILT_DIRECTORIES: Final = re.compile(
+    r"/var/(lib|spool)/(apache2|chrony|haproxy|httpd|knot-resolver|lighttpd|nginx|nsd|ntp(sec)?|php"
+    r"|python|squid|stunnel4?|sudo|unbound|varnish|prometheus/node-exporter)(/|$)"
+)
+"""Where proxies, resolvers and the like keep buffers, caches and what they fetch again."""
+_SHARED_HOMES: Final = re.compile(r"/var/lib/(mysql|pgsql|postgresql|prometheus|redis)/?")
+_DISPENSABLE_DIRECTORY: Final = re.compile(
+    r".*\.before-pcsx(\.\d+)?|\.?(logs?|caches?|te?mp)|.*[-_]cache_*|__pycache__"
+)
 _DISPENSABLE_FILE: Final = re.compile(
     r"(.*[-_.])?log([-_.][\d.-]+)?(\.(gz|xz|zst|txt|old))?|.*\.(out|err|pid|lck|cache|tmp|swp)"
     r"|(.*\.)?lock|pid|core(\.\d+)?"
@@ -91,7 +99,7 @@ class FileSystems(NamedTuple):
 
 def can_hold_data(directory: str) -> bool:
     """Return whether *directory* is not meant for logs, caches or temporary files."""
-    if _VOLATILE_DIRECTORIES.match(directory):
+    if _VOLATILE_DIRECTORIES.match(directory) or _REBUILT_DIRECTORIES.match(directory):
         return False
     return not any(map(_DISPENSABLE_DIRECTORY.fullmatch, directory.lower().split("/")))
 
@@ -119,3 +127,8 @@ def looks_installed(path: str) -> bool:
 def is_state_directory(directory: str) -> bool:
     """Return whether *directory* holds state by convention, however old its files are."""
     return directory.startswith("/var/lib/") or "/.local/share/" in directory
+
+
+def is_shared_home(directory: str) -> bool:
+    """Return whether *directory* is the home of an account that poolers and exporters use too."""
+    return bool(_SHARED_HOMES.fullmatch(directory))

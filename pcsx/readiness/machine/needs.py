@@ -95,12 +95,18 @@ def not_enabled(node: MachineFacts, *units: str) -> Iterator[Unmet]:
     return (_unit_conflict(name, "starts at boot") for name in units if node.unit(name).is_enabled)
 
 
+def not_running(node: MachineFacts, unit: str) -> Iterator[Unmet]:
+    """Require that systemd is not running *unit*."""
+    if node.unit(unit).is_active:
+        yield _unit_conflict(unit, "is running")
+
+
 def left_to_cluster(node: MachineFacts, *units: str) -> Iterator[Unmet]:
     """Require that systemd neither runs *units* now nor starts them at boot."""
     for name in units:
         yield from not_enabled(node, name)
-        if node.unit(name).is_active and not node.unit(name).is_enabled:
-            yield _unit_conflict(name, "is running")
+        if not node.unit(name).is_enabled:
+            yield from not_running(node, name)
 
 
 def _unit_conflict(unit: str, state: str) -> Unmet:

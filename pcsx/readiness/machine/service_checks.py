@@ -42,6 +42,8 @@ class ServiceInputs(NamedTuple):
     """The addresses and TCP ports that must be free."""
     data_paths: tuple[str, ...] = ()
     """The directories and files that it is writing to."""
+    run_unit: str = ""
+    """For a job, the unit of its runs. It then writes only to some of its `data_paths`."""
 
 
 class ServiceChecks(NamedTuple):

@@ -13,8 +13,8 @@ from pcsx.cib.document import Cib
 from pcsx.cib.edit import tree
 from pcsx.cib.edit.read import agent_of, every_parameter
 from pcsx.cib.resources.agents import virtual_ip_in
+from pcsx.cib.resources.required_data import DATA, DISPENSABLE, REQUIRED
 from pcsx.errors import Finding, PcsxError, Refused
-from pcsx.readiness.local_data import DATA
 from pcsx.readiness.machine import unit_stops
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
@@ -102,13 +102,17 @@ class ApplicationGroup(GroupPart):
         self.text = "group $id $members $group_meta"
 
     def gather(self, values: Values, cib: Cib | None, nodes: Sequence[MachineFacts]) -> Gathered:
-        return {"members": " ".join(_list_members(values, cib))}, []
+        # An earlier release has set no attribute, and its playbook must not see a difference.
+        group = None if cib is None else tree.by_id(cib.tree, values["id"])
+        is_unmarked = group is not None and not tree.value_of(group, "meta_attributes", DATA)
+        members = " ".join(_list_members(values, cib))
+        return {"members": members, "data_meta": "" if is_unmarked else REQUIRED}, []
 
     def derive(self, values: Values) -> Values:
         if values["requires"] not in ("", "nothing"):
             raise invalid_value("requires", "the only value of requires is nothing", HINT)
 
-        data = "none" if "none" in values["data"].split(",") else ""
+        data = DISPENSABLE if "none" in values["data"].split(",") else values.get("data_meta", "")
         meta = {"requires": values["requires"], DATA: data}
         pairs = " ".join(f"{name}={value}" for name, value in meta.items() if value)
         return {"group_meta": f"meta {pairs}" if pairs else ""}

@@ -6,6 +6,7 @@ from typing import Final
 
 from pcsx.services.app.config import STOP_TIMEOUT
 from pcsx.services.app.parts import HINT, ApplicationGroup, ApplicationServer
+from pcsx.services.app.parts_data import DataChoice
 from pcsx.services.compose.parts import COMPOSE_VALUES, ComposeStack, LauncherCheck
 from pcsx.services.job.config import DRAIN_TIMEOUT
 from pcsx.services.job.parts import JobPlacement, ScheduledJob
@@ -49,6 +50,7 @@ RECIPE: Final = Recipe(
         ScheduledJob(),
         ComposeStack(),
         LauncherCheck(),
+        DataChoice(),
         ApplicationGroup(OptionalAddress(HINT), ApplicationServer(ClientCheck(HINT))),
         JobPlacement(),
         MirroredData(),

@@ -6,10 +6,14 @@ variable, which can be a password.
 
 from __future__ import annotations
 
-from typing import Literal, NamedTuple
+import re
+from typing import Final, Literal, NamedTuple
 
 MountKind = Literal["volume", "bind", "anonymous", "remote"]
 """A *remote* volume has its own driver or options, as for NFS, and needs no mirror."""
+
+_DISPENSABLE_TARGET: Final = re.compile(r"/(var/)?(run|tmp|log|cache)(/.*)?|.*/(logs|\.?cache)/?")
+_DISPENSABLE_SOURCE: Final = re.compile(r"/(var/)?(run|log|cache)(/.*)?|.*[-_/]cache/?")
 
 
 class StackMount(NamedTuple):
@@ -109,3 +113,8 @@ class StackInspection(NamedTuple):
     """The node's directories and files that the running containers can write."""
     drifted: tuple[str, ...] = ()
     """The services that are running another image than their next start would use."""
+
+
+def may_be_data(source: str, target: str) -> bool:
+    """Return whether a volume or path *source*, mounted at *target*, is not for logs or a cache."""
+    return not (_DISPENSABLE_TARGET.fullmatch(target) or _DISPENSABLE_SOURCE.fullmatch(source))

@@ -131,10 +131,10 @@ def _judge_launcher(name: str, values: Values, node: MachineFacts) -> Finding | 
 
     if launch is None:
         return None
-    if values.get("is_job"):
-        return Finding.warning("recipe-value", name, launch.job_text)
 
-    text = f"the {name} is unsafe, because {launch.text}"
+    text = (
+        launch.job_text if values.get("is_job") else f"the {name} is unsafe, because {launch.text}"
+    )
     return Finding.error("recipe-value", name, text, force="recipe-value")
 
 

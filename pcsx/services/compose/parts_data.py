@@ -12,7 +12,7 @@ from pcsx.readiness.machine.data_files import FileSystems, parse_mounts
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import is_within
 from pcsx.services.compose.config import STACKS_DIRECTORY
-from pcsx.services.compose.config_stack import Stack, StackInspection
+from pcsx.services.compose.config_stack import Stack, StackInspection, may_be_data
 from pcsx.services.compose.stack_facts import list_anonymous_volumes, list_data_mounts
 from pcsx.services.recipes.template import Values, invalid_value
 from pcsx.services.volume.paths import find_unsuitable, split_directories
@@ -39,6 +39,7 @@ class StackData:
     ) -> None:
         self._values = values
         self._stack = stack
+        self._node_count = len(nodes)
         self._inspections = {name: facts for name, facts in inspections.items() if not facts.fault}
         self._unchecked = {
             node.name: _explain_silence(inspections.get(node.name))
@@ -161,29 +162,36 @@ class StackData:
         if "none" in self._directories:
             return
 
+        mounts = (mount for service in self._stack.services for mount in service.mounts)
+        sources = {
+            mount.source
+            for mount in mounts
+            if may_be_data(mount.source, mount.target) and mount.is_writable
+        }
         places = [
             path
-            for path in sorted(self._bind_mounts)
+            for path in sorted(self._bind_mounts.keys() & sources)
             if not any(is_within(path, directory) for directory in self._directories)
         ]
-        volumes = [] if self.params else self._stack.volumes
+        volumes = [] if self.params else sorted(sources.intersection(self._stack.volumes))
         places += (f"the volume {name}" for name in volumes)
         if not places:
             return
 
         id = self._values["id"]
         # The list is never shortened, because the user has to decide about each place.
-        text = f"the stack keeps data in {', '.join(places)}, which will not follow it"
+        text = f"the stack keeps data in {', '.join(places)}, which would not follow it"
         advice = "To mirror it, add data=all. If it is dispensable, add data=none."
         if ALL in self._values["data"].split(","):
-            advice = "Mount a directory of its own, or add :ro if nothing writes to it."
-        yield Finding.warning("recipe-value", id, f"{text}. {advice}")
+            advice = "Mount a directory of its own. If it is dispensable, write data=all,none."
+        if self._bind_mounts.keys() & places:
+            advice += " If nothing writes to a bind mount, add :ro to it."
 
-        holders = self._list_holders()
-        if is_new and volumes and holders and not self.first_node:
-            text = f"the stack has volumes on {listed(holders)}, but might start on another node"
-            hint = "Add data=all, or start the stack on the node with the right data first."
-            yield Finding.error("data-differs", id, text, hint=hint, force="data-differs")
+        # An existing stack is held on its node instead, and its playbook keeps working.
+        if is_new and self._node_count > 1:
+            yield Finding.error("recipe-value", "data", text, hint=advice)
+        else:
+            yield Finding.warning("recipe-value", id, f"{text}. {advice}")
 
     def _check_anonymous(self) -> Iterator[Finding]:
         if "none" in self._directories:

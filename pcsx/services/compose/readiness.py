@@ -96,12 +96,16 @@ def _find_stack_inputs(params: Mapping[str, str], node: MachineFacts) -> Service
     versions = {f"image:{name}": image.digest for name, image in inspection.images.items()}
     # The variables can also come from files that Compose does not list, such as included ones.
     versions |= {f"environment:{service.name}": service.digest for service in stack.services}
+
+    # A configuration file is often mounted without `:ro`, and must not hold the stack on its node.
+    config_mounts = list_config_mounts(stack, node)
+    written_paths = (path for path in inspection.written_paths if path not in config_mounts)
     return ServiceInputs(
-        files=(*files, *stack.files, *list_config_mounts(stack, node)),
+        files=(*files, *stack.files, *config_mounts),
         versions=versions,
         # A stack that the cluster is about to adopt holds its own ports.
         listeners=() if inspection.is_running else tuple(_list_listeners(stack)),
-        data_paths=tuple(path for path in inspection.written_paths if _may_hold_data(path)),
+        data_paths=tuple(filter(_may_hold_data, written_paths)),
     )
 
 

@@ -50,7 +50,7 @@ class ScheduledJob(RecipePart):
 
         timezone, findings = _choose_timezone(values, cib, nodes)
         if values["unit"]:
-            findings += _check_containers(values["unit"], nodes)
+            findings += _check_containers(values, cib, nodes)
         else:
             findings += _check_user_field(values["command"], nodes)
         return {"is_job": "true", "job_timezone": timezone}, findings
@@ -172,15 +172,25 @@ def _find_reason_for_plain_timer(
     return ""
 
 
-def _check_containers(timer: str, nodes: Sequence[MachineFacts]) -> list[Finding]:
-    """Warn if the service of *timer* starts a container, which a stop of the job would not end."""
+def _check_containers(
+    values: Values, cib: Cib | None, nodes: Sequence[MachineFacts]
+) -> list[Finding]:
+    """Refuse a timer whose service starts a container, which a stop of the job would not end."""
+    timer = values["unit"]
+
+    # The playbook of an existing job keeps working.
+    if cib is not None and every_parameter(cib, f"{values['id']}-server").get("timer") == timer:
+        return []
+
     for node in nodes:
         with suppress(PcsxError):  # the survey reports a node that does not respond
             settings = TimerSettings.parse(node.query("timer", timer).out)
             if settings is None:
                 continue
             if launch := find_unit_launch(node, read_unit(node, settings.service)):
-                return [Finding.warning("recipe-value", "unit", launch.job_text)]
+                return [
+                    Finding.error("recipe-value", "unit", launch.job_text, force="recipe-value")
+                ]
     return []
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 from dataclasses import replace
-from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from pcsx.cib.document import Cib
@@ -13,11 +12,6 @@ from pcsx.errors import Failed, Finding, Refused, Severity
 from pcsx.readiness.check_results import PORT_IN_USE
 from pcsx.services.recipes.coming_up import ComingUp, Replicas
 from pcsx.services.recipes.existing_servers import check_added_servers, find_existing_servers
-from pcsx.services.recipes.likely_data import (
-    find_state_directories,
-    note_unknown_data,
-    warn_of_likely_data,
-)
 from pcsx.services.recipes.recipe import Recipe, defined_in
 from pcsx.services.recipes.renames import check_renamed_groups
 from pcsx.services.recipes.survey import NodeSurvey
@@ -75,7 +69,7 @@ class RecipeRun:
         self._judge_findings()
 
         self._commit(names)
-        self._report_local_data(names, is_new=is_new)
+        self._report_local_data(names)
         if is_new:
             self._print_advice()
 
@@ -202,25 +196,12 @@ class RecipeRun:
                 run.mark_acted()
             ComingUp(run, names, self._find_awaited).wait()
 
-    def _report_local_data(self, names: list[str], *, is_new: bool) -> None:
-        """Say what is known about data that would not follow the program to another node."""
+    def _report_local_data(self, names: list[str]) -> None:
+        """Report the data that the program has turned out to keep on its node."""
         run = self._run
-        if not (self._recipe.may_keep_local_data and self._is_live_service and run.changed):
-            return
-        # The nodes never search a job's files, and a directory that it names is usually another's.
-        if self._values.get("is_job"):
-            return
-
-        is_data_known = self._values.get("data") or self._values.get("is_data_listed")
-        has_run = run.wait_s is not None and not run.flag("dry-run")
-        if has_run and (findings := local_data_findings(names)):
-            run.judge(findings)
-        elif is_new and not is_data_known and len(self._survey.node_names) > 1:
-            directories = self._survey.collect(partial(find_state_directories, self._values))
-            if warning := warn_of_likely_data(self._values, directories):
-                run.judge([warning])
-            elif not has_run:
-                run.judge([note_unknown_data(self._values)])
+        has_run = self._is_live_service and run.wait_s is not None and not run.flag("dry-run")
+        if self._recipe.may_keep_local_data and has_run and run.changed:
+            run.judge(local_data_findings(names))
 
     def _find_awaited(self, replicas: Replicas) -> list[str]:
         parts = self._recipe.all_parts

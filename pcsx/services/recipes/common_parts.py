@@ -81,8 +81,9 @@ class UnitServer(RecipePart):
         yield self._check
 
     def needs(self, values: Values, node: MachineFacts) -> Iterable[Unmet]:
+        # Its start guard keeps an enabled unit from starting at boot.
         if unit := substitute(self._unit, values):
-            yield from needs.left_to_cluster(node, unit)
+            yield from needs.not_running(node, unit)
 
 
 class ClientCheck(CheckPart):

@@ -13,6 +13,7 @@ from pcsx.errors import Finding, PcsxError, TimedOut
 from pcsx.pe.simulation.whatif import without_histories
 from pcsx.protocol import CheckReadiness, GetStatus
 from pcsx.readiness.decoding import decode_start_report
+from pcsx.readiness.local_data import find_starts_without_data
 from pcsx.readiness.model import StartReport
 from pcsx.readiness.prechecks import find_start_faults
 from pcsx.readiness.reports import (
@@ -36,6 +37,7 @@ def check_starts(new: Cib, resources: Collection[str]) -> Precheck:
     reports, unanswered = collect_reports(new, ids, TIMEOUT_S) if ids else ({}, {})
     faults = {place: why for place, why in find_start_faults(reports).items() if place[0] in ids}
     fatal = [(id, node) for id, node in faults if is_fatal_start(reports, id, node)]
+    faults |= find_starts_without_data(reports)
 
     warnings = [
         Finding.warning("start-risk", remark.resource, remark.text)

@@ -28,7 +28,8 @@ _UNIT_PROPERTIES: Final = (
     "ExecStop,ExecStopPost,KillMode,TimeoutStopUSec,Type,RemainAfterExit"
 )
 _DATA_PROPERTIES: Final = (
-    "ControlGroup,InactiveExitTimestampMonotonic,StateDirectory,ReadWritePaths"
+    "ControlGroup,InactiveExitTimestampMonotonic,InactiveEnterTimestampMonotonic,StateDirectory,"
+    "ReadWritePaths,User"
 )
 _QUERIES: Final = {
     **QUERIES,

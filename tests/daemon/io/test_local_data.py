@@ -12,7 +12,8 @@ import pytest
 
 from pcsx.daemon.io import local_data
 from pcsx.readiness.machine import data_files
-from pcsx.readiness.start_checks import Activity, StartCheck
+from pcsx.readiness.reports import empty_report
+from pcsx.readiness.start_checks import Activity, StartCheck, WatchedProgram
 
 CHECK = StartCheck("shop", ("systemd", "", "pcsx-test-shop"))
 RUNNING = Activity(running=frozenset({"shop"}))
@@ -51,10 +52,12 @@ def search(home, monkeypatch):
             ["/bin/cat"], cwd=home, env={}, stdin=subprocess.PIPE, pass_fds=descriptors
         ) as program:
             (cgroup / "cgroup.procs").write_text(f"{program.pid}\n")
-            return local_data.find_local_data([check], node, activity, previous or {})
+            run.last = local_data.DataSearch([check], node, activity, previous or {})
+            return run.last.evidence
 
     run.mounts = mounts
     run.unit = unit
+    run.node = node
     return run
 
 
@@ -169,3 +172,59 @@ def test_search_is_bounded(home, search, monkeypatch):
     write(home / "a/b/c/orders")
     monkeypatch.setattr(local_data, "ENTRIES_MAX", 3)
     assert not search()
+
+
+WATCHED = replace(RUNNING, watched=frozenset({"shop"}))
+
+
+def report_of(search):
+    search.last.add_to(report := empty_report())
+    return report.get("watched_data"), report.get("local_data")
+
+
+def test_application_is_watched_until_it_has_data(home, search):
+    search(activity=WATCHED)
+    assert report_of(search) == (["shop"], None)
+    programs = search.last.watched_programs
+    assert local_data.find_first_data(programs, search.node) == {}
+
+    write(home / "orders")
+    search.unit["ReadWritePaths"] = str(home)
+    assert directories(local_data.find_first_data(programs, search.node)) == [str(home)]
+
+    search(activity=WATCHED)
+    assert report_of(search) == (["shop"], {"shop": [str(home)]})
+    assert search.last.watched_programs == ()
+
+
+def test_hold_outlasts_the_daemon_and_ends_when_its_directory_is_mirrored(home, search):
+    write(home / "orders", is_old=True)
+    assert not search(activity=WATCHED)
+
+    held = replace(WATCHED, held={"shop": (str(home),)})
+    assert directories(search(activity=held)) == [str(home)]
+
+    search(replace(CHECK, mounts=(str(home),)), activity=held)
+    assert report_of(search) == (["shop"], None)
+
+
+def test_stopped_application_is_not_released(home, search):
+    search(activity=replace(WATCHED, running=frozenset(), held={"shop": (str(home),)}))
+    assert report_of(search) == (None, None)
+
+
+def test_job_has_only_the_files_that_its_user_has_left_during_its_last_run(home, search):
+    job = WatchedProgram(StartCheck("shop", ("ocf", "pcsx", "job")), (str(home),), "run.service")
+
+    def search_after_run(began_s, ended_s, uid=None):
+        search.unit["User"] = str(os.getuid() if uid is None else uid)
+        for name, offset_s in (("Exit", began_s), ("Enter", ended_s)):
+            at_us = int((time.monotonic() + offset_s) * 1e6)
+            search.unit[f"Inactive{name}TimestampMonotonic"] = str(at_us)
+        return directories(local_data.find_first_data([job], search.node))
+
+    write(home / "backup.tgz", is_old=True)
+    assert search_after_run(-30, 0) == [str(home)]
+    assert not search_after_run(-30, 0, uid=os.getuid() + 1)
+    assert not search_after_run(-60, -30)  # written after the run
+    assert not search_after_run(-30, -60)  # the run is in progress

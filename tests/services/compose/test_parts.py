@@ -7,7 +7,7 @@ import pytest
 from pcsx.cib.edit.read import every_parameter
 from pcsx.errors import Refused, Severity
 from pcsx.services.app.recipe import RECIPE
-from pcsx.services.compose.config_stack import LocalImage, StackFault, StackInspection
+from pcsx.services.compose.config_stack import LocalImage, StackFault, StackInspection, StackMount
 from pcsx.services.compose.parts import ComposeStack
 from tests.services.compose.node_support import DB, FILES, SHOP, fake_node
 
@@ -92,6 +92,21 @@ def test_data_is_named():
     assert "/cache of web" in anonymous.text
 
 
+@pytest.mark.parametrize(
+    ("source", "target", "is_refused"),
+    [
+        ("shop_pages", "/var/cache/nginx", False),
+        ("shop_logs", "/app/logs", False),
+        ("shop_model-cache", "/models", False),
+        ("shop_kafka-logs", "/kafka", True),
+    ],
+)
+def test_volume_for_logs_or_a_cache_needs_no_choice(source, target, is_refused):
+    service = DB._replace(mounts=(StackMount("volume", source, target, True),))
+    inspection = SHOP._replace(stack=SHOP.stack._replace(services=(service,)))
+    assert bool(errors(inspection, inspection)) is is_refused
+
+
 def test_all_data_is_taken_from_the_node_that_has_it():
     variables, findings = gather(SHOP, WITH_DATA, data="all")
     assert [finding.subject for finding in findings] == ["compose"]
@@ -109,7 +124,8 @@ def test_all_data_is_taken_from_the_node_that_has_it():
         ((WITH_DATA, WITH_DATA), {"data": "all"}, "has data on n1 and n2"),
         ((SHOP._replace(is_running=True), WITH_DATA), {"data": "all"}, "has data on n1 and n2"),
         ((SHOP, StackInspection(StackFault("no-engine", "down"))), {"data": "all"}, "n2 (down)"),
-        ((WITH_DATA, WITH_DATA), {}, "might start on another node"),
+        ((WITH_DATA, WITH_DATA), {}, "would not follow it"),
+        ((SHOP, SHOP), {}, "the volume shop_orders, which would not follow it"),
         ((SHOP,), {"data": "/var/lib/docker/volumes/shop_orders/_data"}, "down -v"),
         ((RUNNING, RUNNING), {}, "already running on n1 and n2"),
         ((StackInspection(StackFault("invalid", "rejected")),), {}, "on n1, rejected"),
@@ -121,5 +137,5 @@ def test_all_data_is_taken_from_the_node_that_has_it():
     ],
 )
 def test_unsafe_stack_is_refused(inspections, given, expected):
-    assert errors(SHOP, RUNNING, port="80") == ""
+    assert errors(SHOP, RUNNING, port="80", data="none") == ""
     assert expected in errors(*inspections, **given)

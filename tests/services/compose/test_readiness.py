@@ -37,6 +37,7 @@ def test_service_that_runs_another_image_gets_a_warning():
 
 def test_files_and_images_are_compared_but_data_is_not():
     paths = ("/var/lib/docker/volumes/shop_orders/_data", "/var/run/docker.sock")
+    paths += ("/srv/shop/nginx.conf",)
     inputs = agents.find_inputs(STACK, fake_node(inspection=SHOP._replace(written_paths=paths)))
     assert inputs.files == ("/srv/shop/compose.yaml", "/srv/shop/.env", "/srv/shop/nginx.conf")
     assert inputs.versions["image:db:1"] == "b"

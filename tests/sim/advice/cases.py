@@ -460,6 +460,22 @@ def dispensable_local_data(site):
     site.choose("pcsx-data=none")
 
 
+@provokes(kinds.HELD_BY_DATA)
+def dispensable_data_of_a_held_application(site):
+    def search(machine):
+        cib = machine.member.cluster_state.ledger.replica.cib
+        is_declared = cib.tree.find(".//nvpair[@name='pcsx-data'][@value='none']") is not None
+        if is_declared or "db" not in machine.services:
+            return {}
+        return {"local_data": {"db": ["/var/lib/db"]}, "watched_data": ["db"]}
+
+    site.start(world=Planning)
+    site.run("resource meta db pcsx-data=required")
+    site.report(search)
+    site.read_status()
+    site.choose("pcsx-data=none")
+
+
 # --- jobs
 
 

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterator, Sequence
 from datetime import datetime
 from typing import Final, NamedTuple, NotRequired, TypedDict
 
-from pcsx.services.compose.config_stack import StackService
+from pcsx.services.compose.config_stack import StackService, may_be_data
 
 PROJECT_LABEL: Final = "com.docker.compose.project"
 ONE_SHOT_S: Final = 60
@@ -47,6 +47,7 @@ class _Mount(TypedDict, total=False):
     Type: str
     Name: str
     Source: str
+    Destination: str
     RW: bool
 
 
@@ -89,7 +90,12 @@ class StackContainer(NamedTuple):
         policy = entry["HostConfig"].get("RestartPolicy") or {}
         started = datetime.fromisoformat(state["StartedAt"])
         finished = datetime.fromisoformat(state["FinishedAt"])
-        mounts = [mount for mount in entry["Mounts"] or () if mount.get("RW")]
+        mounts = [
+            mount
+            for mount in entry["Mounts"] or ()
+            if mount.get("RW")
+            if may_be_data(mount.get("Name") or mount["Source"], mount.get("Destination", ""))
+        ]
         variables = (text.partition("=") for text in entry["Config"].get("Env") or ())
 
         return cls(
