@@ -25,7 +25,7 @@ def render_guard(unit: str) -> str:
 # To start the unit by hand, first run `pcsx maintenance on`. If the cluster is down and the unit
 # is not running on any other node, run: install -D /dev/null '{permit}'
 [Unit]
-Description=%n (only the pcsx cluster starts it, except in maintenance mode)
+Description=%n (managed by pcsx; only the cluster starts it, except in maintenance mode)
 ConditionPathExists={permit}
 """
 

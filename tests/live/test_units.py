@@ -152,7 +152,7 @@ def test_unit_starts_by_hand_only_in_maintenance_or_after_its_deletion(node: Nod
 
     node.pcsx("resource disable guarded --wait=30")
     assert start_by_hand() == "inactive"
-    assert "only the pcsx cluster starts it" in node.run("systemctl status guarded").stdout
+    assert "only the cluster starts it" in node.run("systemctl status guarded").stdout
 
     node.pcsx("maintenance on")
     assert start_by_hand() == "active"

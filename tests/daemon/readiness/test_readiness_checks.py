@@ -6,11 +6,11 @@ from unittest.mock import MagicMock
 
 from pcsx.daemon.readiness.readiness_checks import QUICK_CHECK_INTERVAL_MS, ReadinessChecks
 from pcsx.daemon.state.messages import OperationFinished
-from pcsx.readiness.start_checks import CheckCache, Examination
+from pcsx.readiness.start_checks import Activity, CheckCache, Examination
 
 
 def test_round_yields_to_a_switchover_for_a_limited_time_unless_a_client_waits():
-    checks = ReadinessChecks(*(MagicMock() for _ in range(5)))
+    checks = ReadinessChecks(*(MagicMock() for _ in range(5)), boot=1)
     checks.check_soon(MagicMock(ms=0))
     for ms, task, deadline_ms in (
         (100, "monitor", 500),
@@ -27,8 +27,9 @@ def test_round_yields_to_a_switchover_for_a_limited_time_unless_a_client_waits()
 def test_proof_of_a_token_is_repeated_only_for_a_change_and_at_the_quick_interval(monkeypatch):
     monkeypatch.setattr(f"{ReadinessChecks.__module__}.readiness_basis", MagicMock())
     monkeypatch.setattr(ReadinessChecks, "_config_key", lambda _: b"key")
-    checks = ReadinessChecks(*(MagicMock() for _ in range(5)))
-    checks.runs = MagicMock()
+    monkeypatch.setattr(ReadinessChecks, "_list_watched", lambda _: frozenset())
+    checks = ReadinessChecks(*(MagicMock() for _ in range(5)), boot=1)
+    checks.runs = MagicMock(activity=Activity)
     checks.tick(MagicMock(ms=1))
 
     lasting = Examination((), (), "", (), (), is_validated=True)

@@ -12,7 +12,6 @@ from collections.abc import Callable
 from typing import Final
 
 from pcsx.common.health import AgentHealth, warning
-from pcsx.services.model import EXTRA_COPY
 from pcsx.services.ocf.call import (
     FAILED,
     NOT_INSTALLED,
@@ -146,7 +145,7 @@ def _kill() -> None:
     parameters = GuestParameters()
     if parameters.has_valid_uuid:  # otherwise no start can have succeeded
         guest = LocalGuest(parameters)
-        if is_true(meta(EXTRA_COPY)):
+        if is_true(meta("pcsx_extra_copy")):
             _require_second_copy(guest)
         kill_guest(guest)
 
