@@ -138,6 +138,12 @@ KILLED_COPY_AGENTS: Final = _select(lambda agent: agent.kills_extra_copies)
 KILL_PARAMETERS: Final = {
     agent.key: agent.kill_parameter for agent in AGENTS if agent.kill_parameter
 }
+UPDATED_PARAMETERS: Final = {
+    agent.key: agent.updated_parameter for agent in AGENTS if agent.updated_parameter
+}
+CREDENTIALS_DEVICES: Final = {
+    agent.key: agent.credentials_device for agent in AGENTS if agent.credentials_device
+}
 COMMAND_AGENTS: Final = _select(lambda agent: agent.runs_command)
 SCHEDULED_AGENTS: Final = _select(lambda agent: agent.is_scheduled)
 CONTAINER_AGENTS: Final = {

@@ -108,6 +108,10 @@ class ServiceAgent(NamedTuple):
     """Whether it is a job, whose runs are recorded in the log."""
     runs_containers: bool = False
     """Whether it runs containers, whose logs its `agent/inspection.py` reads."""
+    updated_parameter: str = ""
+    """The parameter of its resource that the agent updates, also on a remote node."""
+    credentials_device: str = ""
+    """The type of the fence device whose parameters the agent reads, also on a remote node."""
     has_protected_records: bool = False
     """Whether the attributes named after its resource decide which data is kept."""
     record_suffixes: tuple[str, ...] = ()

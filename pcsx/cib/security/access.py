@@ -10,8 +10,8 @@ Changing a health check or a similar privileged setting also requires write acce
 resource (`controls.py`). A secret can be read only by a subject who may change it (`secrets.py`).
 
 A remote node or container has the roles assigned to its name, plus its `AgentRights` unless a role
-denies them. Containers are restricted even without `enable-acl`, and so is the exporter's account,
-which can read everything except secrets.
+denies them. They are restricted even without `enable-acl`, and so is the exporter's account, which
+can read everything except secrets.
 """
 
 from __future__ import annotations
@@ -133,7 +133,7 @@ class Rights:
 
         # The agents of a node's own resources receive their parameters anyway.
         is_user_allowed = self._user is None or self._user.mode_of(element) is Mode.WRITE
-        return is_user_allowed and self._node[1].is_own_setting(element)
+        return is_user_allowed and self._node[1].is_needed_setting(element)
 
     def _is_record(self, element: etree._Element) -> bool:
         """Return whether *element* is the state of a resource, whose id may merely look secret."""
@@ -194,7 +194,7 @@ def is_limited(cib: Cib, subject: Subject) -> bool:
     """Return whether the rights of *subject* need to be checked in *cib*."""
     if subject.node is None and subject.is_privileged:
         return False
-    return subject.is_container or subject.is_observer or is_enabled(cib)
+    return subject.node is not None or subject.is_observer or is_enabled(cib)
 
 
 def has_roles(cib: Cib, name: str) -> bool:

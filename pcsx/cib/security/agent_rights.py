@@ -4,6 +4,9 @@ Without any ACL role, they can read the status, and the configuration except for
 the parameters of other resources. They can write node attributes, properties that are not cluster
 options, some values of their own resources, and bans of those resources. None of this lets them run
 a program on another machine or influence the failover of another resource (`controls.py`).
+
+Some bundled agents need more, which their descriptions state (`services/model.py`). A remote node
+gets that while it runs such an agent. With ACLs enabled, only a role can grant it.
 """
 
 from __future__ import annotations
@@ -16,7 +19,9 @@ from lxml import etree
 
 from pcsx.cib.document import Cib
 from pcsx.cib.elements import RESOURCES
+from pcsx.cib.properties.cluster_options import cluster_options
 from pcsx.cib.properties.options import CLUSTER
+from pcsx.cib.resources import drbd_fences
 from pcsx.cib.resources.health_checks import PREFIX
 from pcsx.cib.security.controls import (
     HEALTH,
@@ -26,6 +31,8 @@ from pcsx.cib.security.controls import (
     Controls,
 )
 from pcsx.cib.security.subject import AskingNode
+from pcsx.services.catalog import CREDENTIALS_DEVICES, UPDATED_PARAMETERS
+from pcsx.services.model import AgentKey
 from pcsx.text.redact import secrets_in
 
 COMMAND_LINE: Final = frozenset(("options", "run-command"))
@@ -42,6 +49,7 @@ class AgentRights:
     """The rights in *cib* that *node* needs in order to run its agents."""
 
     def __init__(self, cib: Cib, node: AskingNode) -> None:
+        self._cib = cib
         self._tree = cib.tree
         self._node = node
         self._controls = Controls(cib.tree)
@@ -56,14 +64,14 @@ class AgentRights:
         has_secret = name.startswith(PREFIX) and secrets_in(name, element.get("value", ""))
         if not has_secret and all(ancestor.tag != "instance_attributes" for ancestor in path):
             return True
-        return any(
-            ancestor.tag == "primitive" and ancestor.get("id") in self.own for ancestor in path
-        )
+        ids = (ancestor.get("id") for ancestor in path if ancestor.tag == "primitive")
+        return any(id in self.own or id in self._borrowed for id in ids)
 
-    def is_own_setting(self, element: etree._Element) -> bool:
-        """Return whether *element* belongs to one of the node's own resources."""
+    def is_needed_setting(self, element: etree._Element) -> bool:
+        """Return whether *element* belongs to a resource whose settings the node's agents use."""
         resource = next(element.iterancestors(*RESOURCES), None)
-        return resource is not None and resource.get("id") in self.own
+        id = None if resource is None else resource.get("id")
+        return id in self.own or id in self._borrowed
 
     def may_write(self, element: etree._Element) -> bool:
         """Return whether agents may create, change and delete *element*."""
@@ -148,6 +156,25 @@ class AgentRights:
             for resource in (primitive, *primitive.iterancestors(*RESOURCES))
         )
 
+    @cached_property
+    def _has_described_rights(self) -> bool:
+        return not (self._node.is_container or cluster_options(self._cib).enable_acl)
+
+    @cached_property
+    def _borrowed(self) -> frozenset[str]:
+        """The fence devices whose credentials the node's agents use, and their other users."""
+        resources = self._controls.resources
+        users = {self._agent_of(resources[id]) for id in self.own} & CREDENTIALS_DEVICES.keys()
+        if not (users and self._has_described_rights):
+            return frozenset()
+
+        agents = users | {("stonith", "", CREDENTIALS_DEVICES[agent]) for agent in users}
+        return frozenset(id for id in resources if self._agent_of(resources[id]) in agents)
+
+    def _agent_of(self, resource: etree._Element) -> AgentKey:
+        agent = self._controls.definition_of(resource)
+        return agent.get("class", ""), agent.get("provider", ""), agent.get("type", "")
+
     def _may_change(self, resource: etree._Element, set_tag: str, name: str) -> bool:
         """Return whether agents may change the option *name* in a set of their own *resource*.
 
@@ -156,6 +183,12 @@ class AgentRights:
         """
         if set_tag == "utilization" or (set_tag, name) == ("meta_attributes", "target-role"):
             return True
+
+        # Without this, a guest would restart from an outdated disk image after a snapshot.
+        updated = ("instance_attributes", UPDATED_PARAMETERS.get(self._agent_of(resource)))
+        if (set_tag, name) == updated and self._has_described_rights:
+            return True
+
         is_in_container = self._node.is_container and resource.tag == "primitive"
         is_protected_meta = set_tag == "meta_attributes" and name.startswith(
             (*_LINKING_META_PREFIXES, OWN_PREFIX)
@@ -163,8 +196,9 @@ class AgentRights:
         return is_in_container and not is_protected_meta and bool(_OPTION_NAME.fullmatch(name))
 
     def _is_own_ban(self, constraint: etree._Element) -> bool:
-        """Return whether *constraint* is a `crm_resource` ban or move of an own resource."""
-        is_move = constraint.tag == "rsc_location" and constraint.get("id", "").startswith("cli-")
+        """Return whether *constraint* is a ban or move of an own resource, by a tool or by DRBD."""
+        has_prefix = constraint.get("id", "").startswith(("cli-", drbd_fences.PREFIX))
+        is_move = constraint.tag == "rsc_location" and has_prefix
         return is_move and constraint.get("rsc") in self.own
 
     def _is_shared(self, pair: etree._Element) -> bool:

@@ -33,7 +33,16 @@ HEALTH: Final = "pcsx-health-"
 """Prefix of the node attribute that holds a resource's one-line health report."""
 HEALTH_FIELDS: Final = "pcsx-report-"
 """Prefix of the node attribute with the typed fields of that report (`common/health.py`)."""
-SELF_REPORTED_PREFIXES: Final = (HEALTH, HEALTH_FIELDS, "pcsx-rolling", "pcsx-restart-until")
+SELF_REPORTED_PREFIXES: Final = (
+    HEALTH,
+    HEALTH_FIELDS,
+    "pcsx-copy-",
+    "pcsx-offset-",
+    "pcsx-memory",
+    "pcsx-hold-checks-",
+    "pcsx-rolling",
+    "pcsx-restart-until",
+)
 """Prefixes of the `pcsx-` attributes that a remote node may set for itself."""
 HARMLESS_META: Final = frozenset(
     (

@@ -75,14 +75,22 @@ def remote_node(cluster_state: ClusterState, node: int, container: str) -> Askin
     The result lists the resources that run there, which its agents may manage.
     """
     name = cluster_state.name_of(node)
+    hosts = cluster_state.remote_hosts()
     if container:
-        host = cluster_state.remote_hosts().get(container)
+        host = hosts.get(container)
         if host is None or host.id != node:
             raise NotAuthorised(name, "send requests for a container that it does not host")
         return container_node(cluster_state, container)
+
     state = cluster_state.node_table.nodes.get(node)
     running = (*state.history.active, *state.starting) if state is not None else ()
-    return AskingNode(name, tuple(sorted({id.partition(":")[0] for id in running})))
+    resources = {id.partition(":")[0] for id in running}
+
+    # It runs the agents inside its bundles too. They must be able to set their promotion scores.
+    for bundle_node, host in hosts.items():
+        if host.id == node:
+            resources.update(container_node(cluster_state, bundle_node).resources)
+    return AskingNode(name, tuple(sorted(resources)))
 
 
 def container_node(cluster_state: ClusterState, name: str) -> AskingNode:

@@ -29,6 +29,7 @@ from pcsx.pe.model import (
     Role,
     WorkingSet,
 )
+from pcsx.pe.probing.secret_probes import would_disclose_secret
 from pcsx.values import parse_bool
 
 
@@ -146,7 +147,14 @@ def _probe_all(work: WorkingSet, resources: list[Resource], node: Node) -> bool:
 def _probe_primitive(work: WorkingSet, rsc: Primitive, node: Node) -> bool:
     if node in rsc.known or rsc.removed or not may_be_active(rsc, node):
         return False
-    return _add_probe(work, rsc, node)
+    return not is_probe_withheld(work, rsc, node) and _add_probe(work, rsc, node)
+
+
+def is_probe_withheld(work: WorkingSet, rsc: Primitive, node: Node) -> bool:
+    """Return whether *node*, which has no history of *rsc*, must not be given its secrets."""
+    if node in rsc.known or not would_disclose_secret(work, rsc, node):
+        return False
+    return bool(nodes_written_by_pcsx(work))
 
 
 def _add_probe(work: WorkingSet, rsc: Primitive, node: Node) -> bool:

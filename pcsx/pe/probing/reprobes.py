@@ -18,7 +18,7 @@ from pcsx.cib.evaluate import truth_of
 from pcsx.cib.resources.stop_order import reachable
 from pcsx.cib.state.start_failures import MANUAL_ACTION
 from pcsx.pe.actions.base import key_of, new_action
-from pcsx.pe.actions.probes import is_exempt, may_be_active
+from pcsx.pe.actions.probes import is_exempt, is_probe_withheld, may_be_active
 from pcsx.pe.constraints.dependencies import dependency_relations
 from pcsx.pe.model import Node, Primitive, Requires, WorkingSet
 from pcsx.pe.probing import reprobe_scopes as scopes
@@ -120,7 +120,8 @@ def probe_targets(work: WorkingSet) -> Iterator[ProbeTarget]:
         for siblings in instances.values():
             rsc = next((instance for instance in siblings if node in instance.active), None)
             if rsc is None and not is_exempt(work, node):
-                rsc = next((other for other in siblings if _may_probe_inactive(other, node)), None)
+                candidates = (other for other in siblings if _may_probe_inactive(work, other, node))
+                rsc = next(candidates, None)
             # An instance on a node in maintenance stays unmanaged only while it counts as active
             # there. If a probe found it stopped, it would be started elsewhere during the repair.
             if rsc is not None and not _is_left_alone(work, rsc, node):
@@ -229,10 +230,10 @@ def _is_left_alone(work: WorkingSet, rsc: Primitive, node: Node) -> bool:
     return node.in_maintenance and node in rsc.active
 
 
-def _may_probe_inactive(rsc: Primitive, node: Node) -> bool:
+def _may_probe_inactive(work: WorkingSet, rsc: Primitive, node: Node) -> bool:
     if rsc.requires == Requires.UNFENCING and node not in rsc.known:
         return False  # its first probe on the node follows the unfencing
-    return may_be_active(rsc, node)
+    return may_be_active(rsc, node) and not is_probe_withheld(work, rsc, node)
 
 
 def _can_probe(node: Node) -> bool:

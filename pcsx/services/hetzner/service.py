@@ -13,6 +13,7 @@ ADDRESS_AGENT: Final = ServiceAgent(
     moves_address=True,
     program="agent/__main__.py",
     is_preloaded=True,
+    credentials_device="fence_pcsx_hetzner",
 )
 
 SERVICE: Final = ServiceDescription(

@@ -26,6 +26,7 @@ _BUNDLED: Final = ServiceAgent(
     replaces=_STOCK.name,
     is_guest=True,
     limits_own_calls=True,
+    updated_parameter="definition",
 )
 
 SERVICE: Final = ServiceDescription(

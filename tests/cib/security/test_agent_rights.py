@@ -8,6 +8,7 @@ from pcsx.cib.edit import moves
 from pcsx.cib.edit.tree import by_id
 from pcsx.cib.properties.attributes import with_attribute, with_property, with_remote_node
 from pcsx.cib.security.access import readable
+from pcsx.cib.security.agent_rights import AgentRights
 from pcsx.cib.security.change_rights import forbidden_places
 from pcsx.cib.security.subject import AskingNode, Subject
 from pcsx.cib.validation.change_check import check_change
@@ -103,13 +104,29 @@ def secrets(cib, subject):
 
 def test_agents_read_only_the_parameters_of_their_own_resources():
     assert secrets(document("false"), CONTAINER) == secrets(document(), CONTAINER) == ["sql"]
-    assert secrets(document(), REMOTE) == ["web"]
+    assert secrets(document("false"), REMOTE) == secrets(document(), REMOTE) == ["web"]
 
 
 def test_a_remote_node_does_not_change_what_other_nodes_would_run():
     assert may(REMOTE, value("web", "cpu", "utilization"), document())
     assert not may(REMOTE, value("web", "password"), document())
-    assert may(REMOTE, value("web", "password"), document("false"))
+    assert not may(REMOTE, value("web", "password"), document("false"))
+
+
+def test_a_remote_node_neither_reads_nor_changes_a_secret_of_the_cluster():
+    cib = with_property(document("false"), "api_key", "secret-url")
+    cib = with_attribute(
+        cib, "n1", "bmc_password", "secret-power", "instance_attributes", of="node"
+    )
+
+    assert secrets(cib, REMOTE) == ["web"]
+    assert not may(REMOTE, value("n1", "bmc_password"), cib)
+
+
+@pytest.mark.parametrize(("resource", "is_allowed"), [("web", True), ("db", False)])
+def test_drbd_on_a_remote_node_fences_only_its_own_resource(resource, is_allowed):
+    fence = f'<rsc_location id="drbd-fence-by-handler-r0" rsc="{resource}" node="n1" score="-1"/>'
+    assert may(REMOTE, append(".//constraints", fence), document("false")) == is_allowed
 
 
 def role(kind, holder):
@@ -144,3 +161,28 @@ def test_the_entry_of_a_remote_node_does_not_hide_its_connection():
     new = with_remote_node(cib, "r5")
     assert check_change(cib, new) == []
     assert by_id(new.tree, "r5").tag == "primitive"
+
+
+def with_agent(cib, id, standard, provider, type_):
+    agent = {"class": standard, "type": type_} | ({"provider": provider} if provider else {})
+    return edit(f".//primitive[@id='{id}']", lambda resource: resource.attrib.update(agent))(cib)
+
+
+@pytest.mark.parametrize(("enabled", "is_allowed"), [("false", True), ("true", False)])
+def test_bundled_agents_on_a_remote_node_get_what_they_describe(enabled, is_allowed):
+    guest = with_agent(document(enabled), "web", "ocf", "pcsx", "vm")
+    assert may(REMOTE, value("web", "definition"), guest) == is_allowed
+    assert not may(REMOTE, value("web", "password"), guest)
+
+    cloud = with_agent(document(enabled), "power", "stonith", "", "fence_pcsx_hetzner")
+    assert "power" not in secrets(cloud, REMOTE)
+    address = with_agent(cloud, "web", "ocf", "pcsx", "hetzner-ip")
+    assert ("power" in secrets(address, REMOTE)) == is_allowed
+
+
+@pytest.mark.parametrize("name", ["copy-web", "offset-web", "memory", "hold-checks-web"])
+def test_bundled_agents_report_only_about_their_own_node(name):
+    rights = AgentRights(document("false"), REMOTE.node)
+
+    assert rights.may_set("r5", f"pcsx-{name}")
+    assert not rights.may_set("n1", f"pcsx-{name}")

@@ -178,7 +178,8 @@ def test_a_remote_node_is_not_a_member_even_without_access_lists():
         ask.RunAgent("ocf:pcsx:dummy", "start", "x"),
     ):
         assert code_of(asked(cluster, 3, request)) == DENIED, request
-    assert code_of(tool(cluster, 3, ROOT, "crm_attribute -n batch-limit -v 3")) == 0
+    assert code_of(tool(cluster, 3, ROOT, "crm_attribute -n batch-limit -v 3")) == DENIED
+    assert code_of(tool(cluster, 3, ROOT, "attrd_updater -n pingd -B 1 -d 5s")) == 0
     report = encode_message(messages.StopRequested(1))
     cluster._perform(remote, remote.node._report({"told": [report]}))
     cluster.run(5000)
