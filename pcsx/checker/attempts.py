@@ -36,6 +36,11 @@ if TYPE_CHECKING:
 RESPONSE_MAX: Final = 1 << 20
 """Maximum size of a response that is searched for a text, in bytes."""
 REASON_MAX: Final = 200
+HANG_MIN_S: Final = 10
+"""The least time that a server has to react to a TCP check, whose timeout may be for the kernel."""
+_TRIALS: Final = 3
+_TRIAL_PERIOD: Final = 10
+_TRIAL_S: Final = 0.2
 _CHUNK: Final = 64 << 10
 _STATUS_LINE: Final = re.compile(rb"(?:\A|\n\r?\n)HTTP/\d\.\d ([2-5]\d\d)([^\r\n]*)")
 """The final status line of a response. Interim responses (1xx) may precede it."""
@@ -110,6 +115,7 @@ class _Host:
 
 def _tcp(check: Check) -> _Attempt:
     host = _Host(*server_of(check))
+    hang_detector = _HangDetector(max(check.timeout_ms / 1000, HANG_MIN_S))
 
     def connect(address: Address, deadline: float) -> str:
         with socket.socket(address[0]) as sock:
@@ -118,9 +124,44 @@ def _tcp(check: Check) -> _Attempt:
                 sock.connect(address[1])
             except ConnectionRefusedError as error:
                 raise _with_udp_hint(error, address) from None
-        return ""
+            return hang_detector.examine(sock)
 
     return lambda deadline: host.try_addresses(deadline, connect)
+
+
+class _HangDetector:
+    """Notices that a server no longer handles the connections that the kernel accepts for it.
+
+    Nearly every server greets a client, or closes the connection once the client has. That is
+    required only of one that has been seen to do so.
+    """
+
+    def __init__(self, patience_s: float) -> None:
+        self._patience_s = patience_s
+        self._has_reacted = False
+        self._connections = 0
+
+    def examine(self, sock: socket.socket) -> str:
+        """Return why the server behind the new connection *sock* seems to hang, or ""."""
+        self._connections += 1
+        # A server that was still starting gets another chance now and then.
+        is_trial = self._connections <= _TRIALS or not self._connections % _TRIAL_PERIOD
+        if not (self._has_reacted or is_trial):
+            return ""
+
+        sock.settimeout(self._patience_s if self._has_reacted else _TRIAL_S)
+        try:
+            sock.shutdown(socket.SHUT_WR)
+            sock.recv(_CHUNK)
+        except TimeoutError:
+            if self._has_reacted:
+                return f"the port is open, but the server did not react in {self._patience_s:g} s"
+            return ""
+        except OSError:
+            pass  # a reset is a reaction too
+
+        self._has_reacted = True
+        return ""
 
 
 def _with_udp_hint(error: ConnectionRefusedError, address: Address) -> OSError:

@@ -278,3 +278,21 @@ def test_tcp_check_of_a_udp_port_says_so():
 )
 def test_failure_that_all_users_read_names_only_the_program(text: str, label: str):
     assert parse(text).public_label == label
+
+
+def test_tcp_check_fails_once_a_server_that_used_to_react_hangs(monkeypatch):
+    monkeypatch.setattr("pcsx.checker.attempts._TRIAL_S", 10)
+    monkeypatch.setattr("pcsx.checker.attempts.HANG_MIN_S", 0.1)
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        attempt = attempt_of(parse(f"tcp://127.0.0.1:{server.getsockname()[1]} timeout=500ms"))
+        threading.Thread(target=lambda: server.accept()[0].close(), daemon=True).start()
+
+        assert attempt() == ""
+        assert "did not react" in attempt()
+
+
+def test_tcp_check_passes_for_a_server_that_never_reacts(monkeypatch):
+    monkeypatch.setattr("pcsx.checker.attempts._TRIAL_S", 0.01)
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        attempt = attempt_of(parse(f"tcp://127.0.0.1:{server.getsockname()[1]}"))
+        assert [attempt() for _ in range(12)] == [""] * 12
