@@ -23,11 +23,19 @@ FEATURE_SET: Final = "3.16.2"
 STAYING: Final = (("resource-stickiness", "1"),)
 """Resource defaults that keep resources in place when a node returns."""
 
-RESOURCE_DEFAULTS: Final = (*STAYING, ("migration-threshold", "3"), ("failure-timeout", "10min"))
+AUTO_INTERLEAVE: Final = "pcsx-auto-interleave"
+
+RESOURCE_DEFAULTS: Final = (
+    *STAYING,
+    ("migration-threshold", "3"),
+    ("failure-timeout", "10min"),
+    (AUTO_INTERLEAVE, "true"),
+)
 """Resource defaults of clusters that users set up.
 
 A resource that keeps failing moves to another node after the third failure, instead of being
-restarted forever. Ten minutes after its last failure, it may return to the node.
+restarted forever. Ten minutes after its last failure, it may return to the node. The recovery
+of one instance of a clone restarts its dependents only on that node.
 """
 DEFAULTS_PREFIX: Final = "build-"
 """The id of each of these defaults is this prefix and its name."""

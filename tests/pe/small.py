@@ -6,10 +6,12 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from copy import deepcopy
 from datetime import UTC, datetime
 from functools import cache
 
 from pcsx.cib.document import Cib
+from pcsx.cib.new_cluster import RESOURCE_DEFAULTS, first_document
 from pcsx.pe.digests import digest_of
 from pcsx.pe.schedule import schedule
 from pcsx.pe.transition import ActionKind, GraphAction, Transition
@@ -132,6 +134,13 @@ def cluster(
             f"<status>{states}</status></cib>"
         ).encode()
     )
+
+
+def with_setup_defaults(cib: Cib) -> Cib:
+    """Return *cib* with the resource defaults that `cluster setup` writes."""
+    new = first_document("prod", "u", [], resource_defaults=RESOURCE_DEFAULTS)
+    defaults = deepcopy(new.tree.find("configuration/rsc_defaults"))
+    return cib.edited(lambda tree: tree.find("configuration").append(defaults))
 
 
 def _state(name: str, histories: str, attributes: str, lost: str) -> str:

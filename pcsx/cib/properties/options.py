@@ -539,6 +539,12 @@ META: Final = _table((
     _flag("globally-unique", "false", "Whether each instance performs a distinct function"),
     _flag("ordered", "false", "Start the instances of a clone one after the other"),
     _flag("interleave", "false", "Whether an instance depends only on instances on its own node"),
+    Option(
+        "pcsx-auto-interleave", Kind.BOOLEAN, "false",
+        "Unless interleave is set, interleave a clone whose dependencies run on all of its nodes "
+        "(true in new clusters)",
+        own=True,
+    ),
     _flag("promotable", "false", "Whether instances can be promoted"),
     Option(
         "promoted-max", Kind.INTEGER, "1", "Maximum number of promoted instances in the cluster",

@@ -52,6 +52,7 @@ HARMLESS_META: Final = frozenset(
         "pcsx-clients-only",
         "pcsx-failed-migration",
         "pcsx-reboot-time",
+        "pcsx-auto-interleave",
     )
 )
 """The `pcsx-` meta attributes that run no code. All others, including future ones, are protected.

@@ -15,6 +15,7 @@ from pcsx.pe.actions.base import new_link
 from pcsx.pe.actions.make import ensure_action
 from pcsx.pe.actions.summary import state_of
 from pcsx.pe.constraints.after_probes import order_after_probes
+from pcsx.pe.constraints.interleave import interleave_by_default
 from pcsx.pe.constraints.propagate import Propagation
 from pcsx.pe.constraints.stuck_stops import block_under_stuck_stops
 from pcsx.pe.flags import ABORT_STOP, FIRST_IMPLIES_THEN, FREES_CAPACITY, GUEST_ALLOWED
@@ -25,6 +26,7 @@ from pcsx.pe.transitions.graph import is_input
 
 def apply_orderings(work: WorkingSet) -> None:
     """Link all actions according to the stored orders, and compute their final flags."""
+    interleave_by_default(work)
     for ordering in work.orderings:
         _link_actions(work, ordering)
     propagation = Propagation(work)

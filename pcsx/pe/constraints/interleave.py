@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from pcsx.cib.new_cluster import AUTO_INTERLEAVE
 from pcsx.pe.actions.base import newest_action
 from pcsx.pe.actions.primitive import unassign
 from pcsx.pe.actions.probes import assigned_node
@@ -19,6 +20,57 @@ from pcsx.pe.model import (
     Resource,
     WorkingSet,
 )
+from pcsx.pe.read.failures import failures_of
+from pcsx.values import parse_bool
+
+
+def interleave_by_default(work: WorkingSet) -> None:
+    """Interleave the clones with `AUTO_INTERLEAVE` whose instances all have a partner.
+
+    A plain `interleave=true` is no safe default. It stops an instance whose dependency runs only
+    on other nodes, and lets one start before the primary on another node has been promoted.
+    """
+    can_interleave: dict[Clone, bool] = {}
+    for order in work.orderings:
+        first = order.first_rsc
+        then = order.then_rsc
+        if first is then or not (
+            isinstance(first, Clone | Bundle) and isinstance(then, Clone | Bundle)
+        ):
+            continue
+
+        is_inverse = order.then_task in ("stop", "demote")
+        dependent = first if is_inverse else then
+        dependency = then if is_inverse else first
+        if not isinstance(dependent, Clone) or "interleave" in dependent.meta:
+            continue
+        if not parse_bool(dependent.meta.get(AUTO_INTERLEAVE, "false")):
+            continue
+
+        tasks = {BASE_TASK.get(task, task) for task in (order.first_task, order.then_task)}
+        is_local = tasks <= {"start", "stop"} and _has_partners(dependent, dependency)
+        can_interleave[dependent] = is_local and can_interleave.get(dependent, True)
+
+    for clone, is_interleaved in can_interleave.items():
+        clone.interleave = is_interleaved
+
+
+def _has_partners(dependent: Clone, dependency: Resource) -> bool:
+    """Return whether *dependency* runs, will run or has failed on each node of *dependent*."""
+    if not isinstance(dependency, Clone) or dependent.globally_unique or dependency.globally_unique:
+        return False
+
+    partners = list(dependency.primitives())
+    return all(
+        any(failures_of(partner, node).count for partner in partners)
+        for node in _nodes_of(dependent) - _nodes_of(dependency)
+    )
+
+
+def _nodes_of(clone: Clone) -> set[Node]:
+    nodes = {node for rsc in clone.primitives() for node in rsc.active}
+    nodes.update(rsc.assigned for rsc in clone.primitives() if rsc.assigned is not None)
+    return nodes
 
 
 def interleaves(first: Action, then: Action) -> bool:

@@ -59,7 +59,7 @@ _LOCAL_META_ATTRIBUTES: Final = frozenset("""
     pcsx-trace clone-max clone-node-max clone-min notify globally-unique ordered collocated
     interleave promotable promoted-max promoted-node-max master-max master-node-max
     timeout on-fail record-pending description pcsx-reserve pcsx-skip-checks pcsx-reboot-time
-    pcsx-data pcsx-clients-only pcsx-compare-files pcsx-ignore-files
+    pcsx-data pcsx-clients-only pcsx-compare-files pcsx-ignore-files pcsx-auto-interleave
 """.split())  # fmt: skip  # noqa: SIM905
 
 _LOCAL_OPTIONS: Final = frozenset("""
