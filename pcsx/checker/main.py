@@ -21,7 +21,7 @@ from typing import Final, NamedTuple
 from pcsx.agents.invoke import STARTED
 from pcsx.checker.attempts import attempt_of, running_commands, server_of
 from pcsx.checker.orphans import Workers
-from pcsx.checker.verdict import CheckVerdict
+from pcsx.checker.verdict import CheckVerdict, choose_restart_grace_ms
 from pcsx.cib.document import Cib
 from pcsx.cib.resources.health_checks import (
     FAILS,
@@ -34,8 +34,14 @@ from pcsx.cib.resources.health_checks import (
 )
 from pcsx.client import Client
 from pcsx.errors import Failed, NoCluster, NoQuorum, NotAuthorised, PcsxError
-from pcsx.pe.health.checks import instances_on, steady_since
-from pcsx.pe.model import WorkingSet
+from pcsx.pe.health.checks import (
+    count_failed_checks,
+    failed_checks_attribute,
+    find_start_time,
+    instances_on,
+    steady_since,
+)
+from pcsx.pe.model import Node, WorkingSet
 from pcsx.pe.read.working_set import working_set
 from pcsx.pe.recovery.virtual_machines import is_guest, reboot_time_ms
 from pcsx.pe.transition import REPORTED
@@ -75,12 +81,19 @@ class CheckTask(NamedTuple):
 class CheckThread(threading.Thread):
     """Runs *check* at its interval, and calls *changed* after each change of the result."""
 
-    def __init__(self, check: Check, changed: Callable[[], None], reboot_ms: int = 0) -> None:
+    def __init__(
+        self,
+        check: Check,
+        changed: Callable[[], None],
+        reboot_ms: int = 0,
+        grace_ms: int | None = None,
+    ) -> None:
         super().__init__(daemon=True)
         self._check = check
         self._changed = changed
         delay_ms = max(0, GRACE_MIN_MS - check.start_ms) if check.can_restart else 0
-        self.verdict = CheckVerdict(check, int(time.monotonic() * 1000) + delay_ms, reboot_ms)
+        began_ms = int(time.monotonic() * 1000) + delay_ms
+        self.verdict = CheckVerdict(check, began_ms, reboot_ms, grace_ms)
         self.is_wanted = True
         self.exhausted: set[str] = set()
         """The nodes on which recovery has not helped. Empty unless the service is left running."""
@@ -114,6 +127,8 @@ class Checker:
         self._threads: dict[CheckTask, CheckThread] = {}
         self._attributes: dict[str, str] = {}
         """The results as they are currently stored in the cluster."""
+        self._startups: dict[str, tuple[int, int]] = {}
+        """By each check's key, the last start after which it passed, and how many ms that took."""
         self._woken = threading.Event()
         self._urgent = threading.Event()
 
@@ -195,14 +210,43 @@ class Checker:
 
         for task in self._threads.keys() - tasks:
             self._threads.pop(task).is_wanted = False
+        self._record_startups(work, node)
+
         for task in tasks - self._threads.keys():
-            self._threads[task] = CheckThread(task.check, self._changed, task.reboot_ms)
+            grace_ms = self._choose_grace_ms(task, work, node)
+            self._threads[task] = CheckThread(task.check, self._changed, task.reboot_ms, grace_ms)
             self._threads[task].start()
         return cib, work
 
+    def _record_startups(self, work: WorkingSet, node: Node) -> None:
+        """Note how long each service has needed to pass its check, once it does."""
+        for task, thread in self._threads.items():
+            if task.service is None or not thread.verdict.has_been_healthy:
+                continue
+
+            # A check that began late overestimates this, which only lengthens a grace period.
+            started_s = find_start_time(work, instances_on(work, task.service, node)[0], node)
+            last = self._startups.get(task.service.key)
+            if last is None or last[0] != started_s:
+                self._startups[task.service.key] = (started_s, 1000 * (work.now_s - started_s))
+
+    def _choose_grace_ms(self, task: CheckTask, work: WorkingSet, node: Node) -> int | None:
+        """Return the grace period of a service that was restarted for its check; else None."""
+        if task.service is None or not task.check.can_restart:
+            return None
+        if not count_failed_checks(instances_on(work, task.service, node)[0], node):
+            return None
+
+        _, startup_ms = self._startups.get(task.service.key, (0, None))
+        return choose_restart_grace_ms(task.check, startup_ms)
+
     def _report_failure(self, task: CheckTask, cib: Cib, work: WorkingSet) -> None:
         """Report the failure of a service, once for all of its checks, if recovery can help."""
-        from pcsx.pe.health.check_recovery import can_recovery_help, exhausted_nodes
+        from pcsx.pe.health.check_recovery import (
+            can_recovery_help,
+            exhausted_nodes,
+            should_move_now,
+        )
 
         service = task.service
         thread = self._threads.get(task)
@@ -226,6 +270,13 @@ class Checker:
         for other, sibling in self._threads.items():
             if other.service is not None and other.service.resource == service.resource:
                 sibling.is_wanted = False
+
+        if not has_passed and should_move_now(cib, work, service, node, exhausted):
+            # The report below then reaches the threshold.
+            rsc = instances_on(work, service, node)[0]
+            count = max(count_failed_checks(rsc, node), rsc.migration_threshold - 1)
+            self._update_attribute(failed_checks_attribute(service.resource), f"--update={count}")
+
         reason = f"{task.check.public_label[:200]}: {thread.verdict.reason}"
         workers = self._find_workers(service)
         with contextlib.suppress(Failed):  # the resource has stopped in the meantime

@@ -5,7 +5,23 @@ The result is `HOLDS` (healthy), `FAILS`, or `UNSURE` while it is between the tw
 
 from __future__ import annotations
 
+from typing import Final
+
 from pcsx.cib.resources.health_checks import FAILS, HOLDS, UNSURE, Check
+
+RESTART_GRACE_MIN_MS: Final = 10_000
+RESTART_GRACE_FACTOR: Final = 3
+"""A restart after a failure may take this much longer than the start before it."""
+
+
+def choose_restart_grace_ms(check: Check, startup_ms: int | None) -> int:
+    """Return how long a service may take to pass *check* after a restart for a failed check.
+
+    Its last start took at most *startup_ms*, if that is known.
+    """
+    if startup_ms is None or check.option("start"):
+        return check.start_ms
+    return min(check.start_ms, max(RESTART_GRACE_MIN_MS, RESTART_GRACE_FACTOR * startup_ms))
 
 
 class CheckVerdict:
@@ -13,14 +29,17 @@ class CheckVerdict:
 
     The check fails after `misses` consecutive failed attempts, and recovers only after as many
     consecutive passes. The failed attempts must also span *reboot_ms*: until a virtual machine is
-    back, its reboot cannot be told from a failure, and recovery would power it off.
+    back, its reboot cannot be told from a failure, and recovery would power it off. *grace_ms*
+    replaces the check's own grace period.
     """
 
-    def __init__(self, check: Check, began_ms: int, reboot_ms: int = 0) -> None:
+    def __init__(
+        self, check: Check, began_ms: int, reboot_ms: int = 0, grace_ms: int | None = None
+    ) -> None:
         self._reboot_ms = reboot_ms
         self._first_miss_ms = began_ms
         self._misses_max = check.misses
-        self._starts_until_ms = began_ms + check.start_ms
+        self._starts_until_ms = began_ms + (check.start_ms if grace_ms is None else grace_ms)
         self._misses = 0
         self._passes_needed = 0
         self._has_passed = False

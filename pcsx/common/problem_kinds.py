@@ -297,6 +297,9 @@ JOB_CLOCK = _kind("job-clock", "job-run", "warning", "pcsx job clear {resource}"
 SERVICE_CUT_OFF = _kind("service-cut-off", "check-failing", "critical",
     "pcsx resource check run {resource}",
     "A network check is failing wherever its resource is running.")
+STILL_FAILING = _kind("still-failing", "check-failing", "critical",
+    "pcsx why --failed {resource}\npcsx resource check run {resource}",
+    "A service is failing its health check wherever it runs, and recovery has not fixed that.")
 CHECK_FAILING = _kind("check-failing", "check-failing", "warning",
     "pcsx resource check run {resource}",
     "A health check is failing.", alerts=True)

@@ -9,6 +9,7 @@ from pcsx.cib.resources.health_checks import (
     CHECKER_CLONE,
     FAILS,
     HOLDS,
+    PASSED_PREFIX,
     PREFIX,
     UNSURE,
     ConfiguredCheck,
@@ -16,8 +17,8 @@ from pcsx.cib.resources.health_checks import (
 )
 from pcsx.common import problem_kinds as kinds
 from pcsx.common.problems import Problem, new_problem
-from pcsx.pe.health.checks import instances_on
-from pcsx.pe.model import WorkingSet
+from pcsx.pe.health.checks import count_failed_checks, instances_on
+from pcsx.pe.model import Node, WorkingSet
 from pcsx.status.model import StatusCheck
 
 
@@ -41,6 +42,7 @@ def check_objects(
         reporting_nodes = online if check.is_of_network else running
         results = {node.name: node.attrs.get(configured.attribute) for node in reporting_nodes}
         missing = [name for name, result in results.items() if result in (FAILS, UNSURE)]
+        failing = [node.name for node in reporting_nodes if _is_failing(work, configured, node)]
 
         objects.append(
             {
@@ -51,12 +53,25 @@ def check_objects(
                 "number": configured.name.removeprefix(PREFIX),
                 "warning_only": check.is_warning_only,
                 "passes": [name for name, result in results.items() if result == HOLDS],
-                "fails": [name for name, result in results.items() if result == FAILS],
+                "fails": failing,
                 "unchecked": [node.name for node in expected if node not in nodes_with_checker],
                 "never_passed": missing if unproven and configured.key in unproven else [],
             }
         )
     return objects
+
+
+def _is_failing(work: WorkingSet, configured: ConfiguredCheck, node: Node) -> bool:
+    """Return whether the check fails on *node*, or has not passed since its failure's recovery."""
+    result = node.attrs.get(configured.attribute)
+    if result != UNSURE or not configured.check.can_restart:
+        return result == FAILS
+    if PASSED_PREFIX + configured.key in node.attrs:
+        return False
+
+    # Clients have been without the service since that failure, so no grace period applies.
+    rsc = instances_on(work, configured, node)[0]
+    return any(count_failed_checks(rsc, other) for other in work.nodes)
 
 
 def is_cut_off(check: StatusCheck) -> bool:
@@ -75,9 +90,9 @@ def check_problems(checks: Sequence[StatusCheck]) -> Iterator[Problem]:
             yield _never_passed_problem(entry)
         elif entry["fails"] and not is_network_kind(entry["kind"]):
             text = f"The health check {entry['check']} of {id} is failing on {nodes}"
-            yield _failing_problem(
-                kinds.CHECK_FAILING, f"{text}, where {id} is still running.", [entry]
-            )
+            is_outage = not entry["warning_only"] and entry["fails"] == entry["nodes"]
+            kind = kinds.STILL_FAILING if is_outage else kinds.CHECK_FAILING
+            yield _failing_problem(kind, f"{text}, where {id} is still running.", [entry])
         elif entry["fails"]:
             failing.setdefault((entry["check"], nodes), []).append(entry)
 

@@ -9,6 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 from pcsx.checker import main
+from pcsx.checker.verdict import choose_restart_grace_ms
 from pcsx.cib.resources.health_checks import FAILS, HOLDS, PASSED_PREFIX, configured, parse
 from pcsx.protocol import FailResource
 from tests.shell.procedures.plans_support import pairs, primitive, running
@@ -99,3 +100,17 @@ def test_only_the_checks_that_restart_a_guest_allow_for_its_reboot(
     assert (verdict.result == FAILS) == (not expected_ms)
     verdict.take("refused", expected_ms + 1)
     assert verdict.result == FAILS
+
+
+@pytest.mark.parametrize(
+    ("options", "startup_ms", "grace_ms"),
+    [
+        ("", 1000, 10_000),
+        ("", 15_000, 45_000),
+        ("", 3_600_000, 60_000),
+        ("", None, 60_000),
+        ("start=2min", 1000, 120_000),
+    ],
+)
+def test_grace_after_a_restart_follows_the_last_start(options, startup_ms, grace_ms):
+    assert choose_restart_grace_ms(parse(f"http://127.0.0.1/ {options}"), startup_ms) == grace_ms

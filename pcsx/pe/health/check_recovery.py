@@ -11,8 +11,9 @@ from typing import Final
 
 from pcsx.cib.document import Cib
 from pcsx.cib.resources.health_checks import FAILS, UNSURE, ConfiguredCheck
-from pcsx.pe.health.checks import has_failed_checks_too_often, instances_on
+from pcsx.pe.health.checks import count_failed_checks, has_failed_checks_too_often, instances_on
 from pcsx.pe.model import Clone, Node, Primitive, Role, WorkingSet
+from pcsx.pe.read.attempts import has_own_threshold
 from pcsx.pe.read.failures import fail_count
 from pcsx.pe.read.working_set import working_set
 from pcsx.pe.schedule import decide
@@ -57,6 +58,24 @@ def can_recovery_help(
     if not failures and rsc.migration_threshold > 1 and node.name not in exhausted:
         return True  # a restart has not been tried on this node
     return _can_run_elsewhere(cib, work, check, rsc, {node.name, *exhausted})
+
+
+def should_move_now(
+    cib: Cib, work: WorkingSet, check: ConfiguredCheck, node: Node, exhausted: Collection[str]
+) -> bool:
+    """Return whether to skip the remaining restarts on *node*.
+
+    *check* has not passed since the service started there.
+    """
+    rsc = instances_on(work, check, node)[0]
+    if has_own_threshold(work, rsc) or not 0 < rsc.migration_threshold < INFINITY:
+        return False
+    # An ordinary instance has nowhere to go, so it would only be stopped.
+    if rsc.instance is not None and rsc.role != Role.PROMOTED:
+        return False
+
+    has_been_recovered = count_failed_checks(rsc, node) > 0 or bool(exhausted)
+    return has_been_recovered and _can_run_elsewhere(cib, work, check, rsc, {node.name, *exhausted})
 
 
 def _can_run_elsewhere(

@@ -56,11 +56,28 @@ def steady_since(work: WorkingSet, configured: ConfiguredCheck, node: Node) -> i
     return max((entry.call_id for entry in entries if not entry.interval_ms), default=0)
 
 
+def find_start_time(work: WorkingSet, rsc: Primitive, node: Node) -> int:
+    """Return when *rsc* was last started or promoted on *node*, in epoch seconds; 0 if unknown."""
+    entries = work.history.operations(node, rsc) if work.history is not None else ()
+    starts = (entry.changed_s for entry in entries if entry.task in ("start", "promote"))
+    return max(starts, default=0)
+
+
+def count_failed_checks(rsc: Primitive, node: Node) -> int:
+    """Return how many failures of *rsc* have been reported on *node*, as health checks do."""
+    names = (rsc.history_name or rsc.id, rsc.base_id)
+    counts = (node.attrs.get(failed_checks_attribute(name)) for name in names)
+    return score_of(next(filter(None, counts), "0"))
+
+
+def failed_checks_attribute(resource: str) -> str:
+    """Return the name of the node attribute that holds that count."""
+    return f"fail-count-{resource}#{REPORTED}_0"
+
+
 def has_failed_checks_too_often(work: WorkingSet, rsc: Primitive, node: Node) -> bool:
     """Return whether *rsc* has reached its threshold on *node* only because of health checks."""
-    names = (rsc.history_name or rsc.id, rsc.base_id)
-    counts = (node.attrs.get(f"fail-count-{name}#{REPORTED}_0") for name in names)
-    reported = score_of(next(filter(None, counts), "0"))
+    reported = count_failed_checks(rsc, node)
     if not reported or rsc.failure_ignored or not any(key.startswith(PREFIX) for key in rsc.meta):
         return False
     total = fail_count(work, rsc, node, launched=True)

@@ -30,6 +30,11 @@ def has_own_limits(work: WorkingSet, rsc: Primitive) -> bool:
     return any(_is_explicit(work, rsc, name) for name in ("failure-timeout", "migration-threshold"))
 
 
+def has_own_threshold(work: WorkingSet, rsc: Primitive) -> bool:
+    """Return whether an administrator has decided after how many failures *rsc* moves."""
+    return _is_explicit(work, rsc, "migration-threshold")
+
+
 def _is_explicit(work: WorkingSet, rsc: Primitive, name: str) -> bool:
     """Return whether an administrator has set the meta attribute *name*, and not cluster setup."""
     if name not in rsc.meta:

@@ -5,11 +5,11 @@ from __future__ import annotations
 import pytest
 
 from pcsx.cib.edit import checks
-from pcsx.cib.resources.health_checks import configured, parse
-from pcsx.pe.health.check_recovery import can_recovery_help, exhausted_nodes
+from pcsx.cib.resources.health_checks import PASSED_PREFIX, configured, parse
+from pcsx.pe.health.check_recovery import can_recovery_help, exhausted_nodes, should_move_now
 from pcsx.pe.read.working_set import working_set
 from pcsx.status.build import status_object
-from tests.pe.small import NOON, clone, cluster, decided, primitive, started
+from tests.pe.small import NOON, clone, cluster, decided, primitive, started, with_setup_defaults
 
 HEALTH = parse("http://127.0.0.1/health")
 WEB = primitive("web", meta="migration-threshold=3")
@@ -77,7 +77,47 @@ def test_other_failures_still_ban_the_last_node():
     assert actions(unchecked) == []
 
 
-def test_status_warns_of_a_service_that_is_left_running():
-    problems = status_object(checked({"a": f"{RESULT}=fails"}), None, NOON)[0]["problems"]
-    (problem,) = [problem for problem in problems if "health check" in problem["text"]]
-    assert problem["severity"] == "warning" and "web is still running" in problem["text"]
+@pytest.mark.parametrize(
+    ("attributes", "resources", "is_moved"),
+    [
+        ({"a": failures(1)}, primitive("web"), True),
+        ({"c": failures(3)}, primitive("web"), True),
+        ({}, primitive("web"), False),
+        ({"a": failures(1), "b": failures(3), "c": "standby=on"}, primitive("web"), False),
+        ({"a": failures(1)}, WEB, False),
+        ({"a": failures(1)}, clone("all", primitive("web")), False),
+    ],
+    ids=["restarted", "moved", "first failure", "last node", "own threshold", "clone"],
+)
+def test_service_moves_once_a_recovery_has_not_helped(attributes, resources, is_moved):
+    cib = with_setup_defaults(checked(attributes, resources, nodes="a b c"))
+    work = working_set(cib, NOON)
+    (check,) = configured(cib)
+    node = work.node_of("a")
+
+    assert should_move_now(cib, work, check, node, exhausted_nodes(work, check, node)) == is_moved
+
+
+def rate_checks(cib) -> list[str]:
+    problems = status_object(cib, None, NOON)[0]["problems"]
+    return [problem["severity"] for problem in problems if problem["code"] == "check-failing"]
+
+
+def test_status_is_critical_for_a_service_that_is_left_running():
+    assert rate_checks(checked({"a": f"{RESULT}=fails"})) == ["critical"]
+
+
+def test_status_only_warns_while_another_instance_passes():
+    results = {"a": f"{RESULT}=fails", "b": f"{RESULT}=holds"}
+    assert rate_checks(checked(results, clone("all", WEB), running="ab")) == ["warning"]
+
+
+def test_status_is_critical_until_the_check_has_passed_after_a_recovery():
+    (check,) = configured(checked({}))
+    missed = f"{RESULT}=unsure"
+    passed = f"{PASSED_PREFIX}{check.key}=true"
+
+    assert rate_checks(checked({"a": f"{missed} {failures(1)}"})) == ["critical"]
+    assert rate_checks(checked({"a": missed, "b": failures(3)})) == ["critical"]
+    assert rate_checks(checked({"a": f"{missed} {failures(1)} {passed}"})) == []
+    assert rate_checks(checked({"a": missed})) == []
