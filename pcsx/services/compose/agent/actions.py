@@ -28,6 +28,7 @@ from pcsx.services.compose.agent.containers import (
     list_completed,
 )
 from pcsx.services.compose.agent.engine import CannotRun, Engine, EngineError
+from pcsx.services.compose.agent.lone_restarts import LoneRestarts, find_fatal_failure
 from pcsx.services.compose.agent.record import (
     StackRecord,
     load_record,
@@ -94,7 +95,12 @@ def start(engine: Engine, settings: StackSettings) -> None:
     containers = _await_containers(engine, record, STABLE_S if is_new_version else 0)
 
     # podman-compose exits with 0 whatever happens, so the containers have the last word.
-    if failure := next(find_failures(stack.services, containers, ()), None):
+    failures = list(find_failures(stack.services, containers, ()))
+    if failures and previous is not None and previous.version != version:
+        failure: ContainerFailure | None = failures[0]  # a new version must work as a whole
+    else:
+        failure = find_fatal_failure(engine, settings, stack, failures)
+    if failure:
         has_run = failure.container is not None and failure.container.state != "created"
         reason = failure.text if has_run else f"{failure.text}. {_mask(output.error, variables)}"
         raise _report(engine, failure._replace(text=reason))
@@ -103,6 +109,11 @@ def start(engine: Engine, settings: StackSettings) -> None:
 
     _require_no_restart_policy(engine, containers)
     save_record(_update_record(record._replace(started_s=time.monotonic()), containers))
+    LoneRestarts(stack, _get_resource()).record_start(failures)
+
+
+def _get_resource() -> str:
+    return os.environ.get("OCF_RESOURCE_INSTANCE", "").partition(":")[0]
 
 
 def _compute_version(engine: Engine, settings: StackSettings, stack: Stack) -> str:
@@ -172,7 +183,7 @@ def probe(engine: Engine, project: str) -> int:
 
 
 def monitor(engine: Engine, settings: StackSettings) -> None:
-    """Raise `ActionFailed` unless each service has its containers, and they are healthy."""
+    """Raise `ActionFailed` if the stack needs a recovery. Restart other failed containers."""
     record = load_record(settings.project)
     containers = _list_settled(engine, settings.project, record)
     if not is_running(containers):
@@ -184,12 +195,16 @@ def monitor(engine: Engine, settings: StackSettings) -> None:
         record = _adopt(engine, settings, record)
     _require_no_restart_policy(engine, containers)
 
-    failure = next(find_failures(record.stack.services, containers, record.completed), None)
+    failures = list(find_failures(record.stack.services, containers, record.completed))
+    failure = find_fatal_failure(engine, settings, record.stack, failures)
     if failure and failure.is_early_crash and time.monotonic() < record.started_s + STARTUP_S:
         containers = _await_containers(engine, record, STABLE_S)
-        failure = next(find_failures(record.stack.services, containers, record.completed), None)
+        failures = list(find_failures(record.stack.services, containers, record.completed))
+        failure = find_fatal_failure(engine, settings, record.stack, failures)
     if failure:
         raise _report(engine, failure)
+
+    LoneRestarts(record.stack, _get_resource()).restart_failed(engine, containers, failures)
 
     with suppress(OSError):  # a full /run is not the stack's failure
         save_record(_update_record(record, containers))

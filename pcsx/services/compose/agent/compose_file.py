@@ -50,6 +50,23 @@ class ComposeFile:
         """Return the name and value of each variable, so that passwords can be masked."""
         return [pair for service in self._services.values() for pair in _variables(service)]
 
+    def list_vital_services(self) -> set[str]:
+        """Return the services that clients connect to, and all that they depend on.
+
+        If the file does not show which those are, each service may be one.
+        """
+        pending = [
+            name
+            for name, definition in self._services.items()
+            if definition.get("ports") or definition.get("network_mode") == "host"
+        ]
+        vital: set[str] = set()
+        while pending:
+            vital.add(name := pending.pop())
+            dependencies = _section(self._services[name].get("depends_on")).keys()
+            pending += (dependencies & self._services.keys()) - vital
+        return vital or set(self._services)
+
     def _read_service(self, name: str) -> StackService:
         definition = self._services[name]
         # The inherited volumes would be invisible here, so nobody would learn of their data.

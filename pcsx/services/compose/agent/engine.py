@@ -201,6 +201,16 @@ class Engine:
         except ValueError as error:
             raise CannotRun(StackFault("invalid", f"in {settings.files[0]}, {error}")) from None
 
+    def list_side_services(self, settings: StackSettings, stack: Stack) -> set[str]:
+        """Return the services with a restart policy that the stack can answer without."""
+        try:
+            file = ComposeFile(json.loads(self._print_config(settings)), settings, "")
+        except (CannotRun, ValueError):
+            return set()
+
+        restarting = {service.name for service in stack.services if service.restart != "no"}
+        return restarting - file.list_vital_services()
+
     def list_variable_files(self, settings: StackSettings) -> list[str]:
         """Return the files that Docker Compose replaces by their variables unless told not to."""
         if self.name != DOCKER:

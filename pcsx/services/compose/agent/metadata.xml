@@ -3,8 +3,8 @@
 <version>1.1</version>
 <longdesc lang="en">
 Runs a Compose stack with Docker or Podman. The containers get no restart policy, so that only the
-cluster starts them. One that is dead or unhealthy fails the resource. Images are neither pulled nor
-built. `pcsx recipe app compose=FILE` creates this resource together with a virtual IP, a health
+cluster starts them. An unhealthy one or a worker is restarted alone, and any other that is dead
+fails the resource. Images are neither pulled nor built. `pcsx recipe app compose=FILE` creates this resource together with a virtual IP, a health
 check and a mirror of its data.
 </longdesc>
 <shortdesc lang="en">Containers of a Compose stack, with Docker or Podman</shortdesc>

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from pcsx.common.health import AgentHealth
 from pcsx.services.compose.agent import actions, processes
 from pcsx.services.compose.agent.engine import Engine, EngineError, EngineOutput
 
@@ -46,6 +47,9 @@ class FakeDocker:
         """The services, in the order in which they were stopped."""
         self.crashes = {}
         """How many more times each service exits right after its start."""
+        self.unhealthy = set()
+        """The services that no restart makes healthy."""
+        self.health = AgentHealth()
         self.unkillable = set()
         self.foreign_users = []
         """The containers of other projects that use the volumes."""
@@ -62,6 +66,7 @@ class FakeDocker:
         monkeypatch.setenv("PCSX_RUN_DIR", str(root / "run"))
         monkeypatch.setenv("PCSX_NODE", "n1")
         monkeypatch.setattr(Engine, "run", self._run)
+        monkeypatch.setattr("pcsx.services.ocf.tools.publish_health", self._publish_health)
         monkeypatch.setattr("shutil.which", lambda name: name)
         monkeypatch.setattr("time.monotonic", lambda: self.now_s)
         monkeypatch.setattr("time.sleep", self._sleep)
@@ -149,6 +154,9 @@ class FakeDocker:
     def policies(self):
         return {entry["HostConfig"]["RestartPolicy"]["Name"] for entry in self.containers.values()}
 
+    def _publish_health(self, _resource, health):
+        self.health = health
+
     def _sleep(self, seconds):
         self.now_s += seconds
 
@@ -162,7 +170,7 @@ class FakeDocker:
             self.crashes[name] -= 1
             self.set_state(name, "exited", 1, lifetime_s=1)
         else:
-            self.set_state(name, "running")
+            self.set_state(name, "running", health="unhealthy" if name in self.unhealthy else "")
 
     def _run(self, argv, **_):
         if argv[0] not in ("docker", "podman"):

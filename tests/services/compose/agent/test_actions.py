@@ -7,6 +7,7 @@ import pytest
 from pcsx.services.ocf.call import FAILED, NOT_INSTALLED, NOT_RUNNING, OK
 
 MIGRATE = {"image": "db:1"}
+WORKER = {"image": "web:1", "restart": "always"}
 
 
 def test_containers_are_created_without_restart_policy(docker):
@@ -28,11 +29,10 @@ def test_missing_image_is_a_fault_of_the_node(docker, capsys):
         {"status": "exited", "exit_status": 137, "lifetime_s": 1},
         {"status": "exited", "exit_status": 0, "lifetime_s": 1},
         {"status": "exited", "exit_status": 1},
-        {"status": "running", "health": "unhealthy"},
         {"status": "paused"},
     ],
 )
-def test_dead_or_unhealthy_container_fails_the_monitor(docker, capsys, state):
+def test_dead_dependency_fails_the_monitor(docker, capsys, state):
     docker.act("start")
     docker.set_state("db", **state)
     assert docker.act("monitor") == FAILED
@@ -53,6 +53,49 @@ def test_monitor_waits_for_a_restart_by_hand_but_not_after_a_crash(
 
     monkeypatch.setattr("time.sleep", lambda _: docker.up())
     assert (docker.act("monitor") == OK) is passes
+
+
+@pytest.mark.parametrize(
+    ("name", "state"),
+    [
+        ("web", {"status": "running", "health": "unhealthy"}),
+        ("db", {"status": "running", "health": "unhealthy"}),
+        ("worker", {"status": "exited", "exit_status": 1}),
+    ],
+)
+def test_unhealthy_container_or_dead_worker_is_restarted_alone(docker, name, state):
+    docker.config["services"]["worker"] = WORKER
+    docker.act("start")
+    docker.set_state(name, **state)
+
+    assert docker.act("monitor") == OK
+    assert (docker.stopped, len(docker.running)) == ([name], 3)
+    assert docker.health.severity == "warning"
+
+    docker.now_s += 40
+    assert (docker.act("monitor"), docker.health.text) == (OK, "")
+
+
+@pytest.mark.parametrize("crashes", [0, 1000], ids=["unhealthy", "crashing"])
+def test_worker_that_fails_everywhere_is_critical_and_leaves_the_stack_running(docker, crashes):
+    docker.config["services"]["worker"] = WORKER
+    docker.unhealthy.add("worker")
+    docker.crashes["worker"] = crashes
+    assert (docker.act("start"), docker.health.severity) == (OK, "critical")
+
+    for _ in range(30):
+        docker.now_s += 10
+        assert (docker.act("monitor"), docker.health.severity) == (OK, "critical")
+    assert docker.stopped == ["worker"] * 4
+
+
+def test_unhealthy_new_version_fails_only_its_first_start(docker):
+    assert [docker.act(action) for action in ("start", "stop")] == [OK, OK]
+    docker.images.add("web:2")
+    docker.params["images"] = "web=web:2"
+    docker.unhealthy.add("web")
+
+    assert [docker.act(action) for action in ("start", "stop", "start")] == [FAILED, OK, OK]
 
 
 def test_removed_container_fails_the_monitor(docker):
