@@ -46,6 +46,7 @@ class Why(StrEnum):
     CHECK_WAIVED = "check-waived"
     CHECK_PENDING = "check-pending"
     CHECK_FAILURES_WAIVED = "check-failures-waived"
+    UNREACHABLE = "unreachable"
     TRIED_LAST = "tried-last"
     NO_WATCHDOG = "no-watchdog"
     DATA_ELSEWHERE = "data-elsewhere"
@@ -151,6 +152,7 @@ _SENTENCES: Final[dict[Why, str]] = {
     ),
     Why.NO_WATCHDOG: "{node} is tried last, because it has no working watchdog to fence it.",
     Why.LAST_NODE: "{rsc} returns to {node}, where it ran before that node was restarted.",
+    Why.UNREACHABLE: "{rsc} avoids {node}, because the other nodes could not reach it there.",
     Why.TRIED_LAST: "{node} is tried last, because the readiness checks of {0} failed there.",
     Why.STALE_COPY: "{rsc} is not promoted on {node} until its copy there is up to date.",
     Why.FURTHEST_AHEAD: "{rsc} is promoted on {node}, because its copy there is furthest ahead.",

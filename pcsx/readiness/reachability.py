@@ -88,6 +88,8 @@ class ReachVerdict(NamedTuple):
     tried_from: tuple[int, ...] = ()
     is_outage: bool = False
     """Whether a port is closed that must be open."""
+    is_blocked: bool = False
+    """Whether it has worked before, and since its last start answers only its own holder."""
 
 
 def probed_ports(endpoint: Endpoint) -> tuple[int, ...]:
@@ -148,6 +150,7 @@ def judge_reach(
     open_ports.intersection_update(probed_ports(endpoint))  # the ports may have just changed
 
     state = _choose_state(endpoint, seen, others, is_success(open_ports, known), is_listening)
+    is_blocked = False
     if state == "reached":
         failed_nodes.discard(seen.holder)
     elif state in ("missed", "lost"):
@@ -157,6 +160,8 @@ def judge_reach(
         is_lasting = all(result.silence is Silence.LASTING for result in others.values())
         if not has_worked or (is_listening and is_lasting):
             failed_nodes.add(seen.holder)
+        # A server that is still starting would be no faster on another node.
+        is_blocked = bool(known) and is_listening and not has_worked
 
     record = ReachRecord(
         endpoint.address, id, endpoint.route, tuple(sorted(known)), tuple(sorted(failed_nodes))
@@ -165,7 +170,9 @@ def judge_reach(
 
     if state == "lost" and known:
         closed_port = min(known - open_ports)
-        return ReachVerdict(state, record, closed_port, tuple(others), is_outage=True)
+        return ReachVerdict(
+            state, record, closed_port, tuple(others), is_outage=True, is_blocked=is_blocked
+        )
 
     must_listen = endpoint.is_port_certain or bool(known and state == "unprobed")
     if must_listen and own.silence >= Silence.LONG and state not in ("idle", "reached"):
@@ -173,7 +180,7 @@ def judge_reach(
         return ReachVerdict(state, record, closed_port, (seen.holder,), is_outage=True)
 
     closed_port = min(set(expected) - open_ports, default=ANY_PORT)
-    return ReachVerdict(state, record, closed_port, tuple(others))
+    return ReachVerdict(state, record, closed_port, tuple(others), is_blocked=is_blocked)
 
 
 def unreachable_by_node(records: Iterable[ReachRecord]) -> dict[int, list[str]]:

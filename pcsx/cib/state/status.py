@@ -68,6 +68,9 @@ WILL_FAIL = "#will-fail"
 It has no reasons, because they can quote parameters that the reader is not allowed to see.
 """
 
+UNREACHABLE = "#unreachable"
+"""A transient attribute with the virtual IPs that came to the node, and did not answer there."""
+
 LAST_NODE_OF = "#last-node-of"
 """A transient attribute with the ids of the stopped primitives that ran here before a restart."""
 

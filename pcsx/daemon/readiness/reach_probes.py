@@ -4,7 +4,8 @@ A node cannot see for itself that a firewall or a router keeps its clients away,
 probe each virtual IP and publish the result. `readiness/reachability.py` judges the results.
 
 The leader writes the lasting evidence to the log. The holder of a virtual IP that has stopped
-answering reports its health as critical. That moves nothing, as the cause may be anywhere.
+answering reports its health as critical. It gives up one that has never answered there
+(`blocked_arrivals.py`).
 """
 
 from __future__ import annotations
@@ -13,6 +14,7 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import field
 from typing import Final
 
+from pcsx.cib.state.status import UNREACHABLE
 from pcsx.common.health import AgentHealth, critical, warning
 from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import CloseStream, Effect, OpenStream
@@ -24,6 +26,7 @@ from pcsx.daemon.ports.member import MemberPort
 from pcsx.daemon.ports.own_report import OwnReport
 from pcsx.daemon.ports.part import CibApplied, MemberPart, MessageHandler, NewsHandler, StatusStored
 from pcsx.daemon.ports.proposals import Proposals
+from pcsx.daemon.readiness.blocked_arrivals import BlockedArrivals
 from pcsx.daemon.readiness.service_runs import REACHED
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.ledger import Admitted
@@ -116,6 +119,7 @@ class ReachProbes(MemberPart):
         self._next_due_ms: int | None = None
         self._unreachable: dict[int, list[str]] = {}
         """What the scheduler was last asked to avoid."""
+        self._arrivals = BlockedArrivals(cluster_state.me)
 
     @property
     def deadline_ms(self) -> int | None:
@@ -156,14 +160,21 @@ class ReachProbes(MemberPart):
             del self._probes[id]
             attributes[RESULT_PREFIX + id] = ""
             attributes |= _health_attributes(id, AgentHealth())
+
+        if gone := before.keys() - self._endpoints.keys():
+            self._arrivals.forget(gone)
+            attributes[UNREACHABLE] = " ".join(sorted(self._arrivals.blocked))
         return self._own_report.send(attributes, now)
 
-    def _on_operation(self, _sender: int, finished: OperationFinished, now: Now) -> list[Effect]:
+    def _on_operation(self, sender: int, finished: OperationFinished, now: Now) -> list[Effect]:
         record = finished.record
         if record.status == PENDING or record.interval_ms:
             return []
 
         resource = record.resource.partition(":")[0]
+        if sender == self._cluster_state.me and record.task == "start":
+            self._arrivals.record_start(resource)
+
         for id, endpoint in self._endpoints.items():
             if resource not in endpoint.resources:
                 continue
@@ -314,11 +325,16 @@ class ReachProbes(MemberPart):
         return verdict
 
     def _act_on_verdict(self, id: str, verdict: ReachVerdict, now: Now) -> list[Effect]:
+        holder = find_holder(self._cluster_state, id)
         health = AgentHealth()
-        if verdict.is_outage and find_holder(self._cluster_state, id) == self._cluster_state.me:
+        if verdict.is_outage and holder == self._cluster_state.me:
             health = self._describe_outage(verdict)
 
-        effects = self._own_report.send(_health_attributes(id, health), now)
+        self._arrivals.record_verdict(id, holder, verdict, now.ms)
+        attributes = _health_attributes(id, health)
+        attributes[UNREACHABLE] = " ".join(sorted(self._arrivals.blocked))
+
+        effects = self._own_report.send(attributes, now)
         return effects + self._store(verdict.record, now)
 
     def _describe_outage(self, verdict: ReachVerdict) -> AgentHealth:

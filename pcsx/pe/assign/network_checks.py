@@ -2,7 +2,8 @@
 
 An ordinary ban would stop a service when the gateway itself is down, and an ordinary preference
 would lose against a stickiness of INFINITY. Each node reports the result of a check in a node
-attribute: `HOLDS` (it passes), `FAILS` or `unsure`.
+attribute: `HOLDS` (it passes), `FAILS` or `unsure`. A virtual IP that the other nodes cannot reach
+on its new node moves on in the same way.
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ from typing import Final
 
 from pcsx.cib.objects import LocationConstraint
 from pcsx.cib.resources.health_checks import CHECKER_CLONE, FAILS, HOLDS
+from pcsx.cib.state.status import UNREACHABLE, WILL_FAIL
 from pcsx.pe.assign.initial_scores import apply_location
 from pcsx.pe.assign.partners import Need, needs_of, present_nodes
 from pcsx.pe.assign.promotable import promotion_score
@@ -45,6 +47,34 @@ def apply_network_checks(work: WorkingSet) -> None:
                 _apply_check(
                     work, constraint, rsc, {node: node.attrs.get(name) for node in work.nodes}
                 )
+
+    for node in work.nodes:
+        for id in node.attrs.get(UNREACHABLE, "").split():
+            if (address := work.by_id.get(id)) is not None:
+                _leave_unreachable_node(work, address, node)
+
+
+def _leave_unreachable_node(work: WorkingSet, address: Resource, node: Node) -> None:
+    needs = needs_of((address, False))
+    resources = {rsc for need, _ in needs for rsc in (need, need.top, need.topmost)}
+
+    # A move or a drill asks for this very node, and judges the result itself.
+    locations = (location for location in work.locations if location.rsc in resources)
+    if any(location.scores.get(node, 0) >= INFINITY for location in locations):
+        return
+
+    # Without this, a fault that all nodes share would move the service round in circles.
+    ids = {primitive.base_id for rsc in resources for primitive in rsc.primitives()}
+    faults = {
+        other: f"{other.attrs.get(UNREACHABLE, '')} {other.attrs.get(WILL_FAIL, '')}".split()
+        for other in work.nodes
+    }
+    if not any(ids.isdisjoint(faults[other]) and can_take(work, other, needs) for other in faults):
+        return
+
+    ban = Location(UNREACHABLE, address, Role.UNKNOWN, {node: NEVER}, ResourceDiscovery.ALWAYS)
+    apply_location(ban, address)
+    note(work, Why.UNREACHABLE, address, node)
 
 
 def _apply_check(

@@ -191,3 +191,48 @@ def test_drill_disproves_that_a_standby_will_fail(monkeypatch, typed):
     ran = typed(cluster, 1, "drill site --yes")
     assert ran.status == 0, ran.err
     assert cluster.standbys() == {standby: "tested"}
+
+
+def fail_over_to_unrouted(typed, unrouted: int) -> tuple[Network, list[str]]:
+    """Drain the active node of four, and return the standbys. The first *unrouted* are cut off."""
+    cluster = site(nodes=4)
+    cluster.run(3000)
+    (home,) = cluster.active("vip")
+    standbys = sorted(cluster.standbys())
+    cluster.unrouted = frozenset(standbys[:unrouted])
+    for node, score in zip(standbys, (90, 60, 30), strict=True):
+        assert not typed(cluster, 1, f"constraint location site prefers {node}={score}").status
+
+    assert not typed(cluster, 1, f"node standby {home} --force").status
+    cluster.until(lambda: cluster.active("web") == standbys[:1], 20_000)
+    return cluster, standbys
+
+
+@pytest.mark.parametrize("unrouted", [1, pytest.param(3, marks=slow)])
+def test_service_moves_on_until_it_is_reached_or_no_node_is_left(typed, unrouted):
+    cluster, standbys = fail_over_to_unrouted(typed, unrouted)
+    last = standbys[min(unrouted, 2)]
+    cluster.until(lambda: cluster.active("web") == [last], 18_000 * min(unrouted, 2))
+
+    for _ in range(12):
+        cluster.run(5000)
+        assert cluster.active("web") == [last]
+
+
+def test_slow_server_is_not_moved_on(typed):
+    cluster, standbys = fail_over_to_unrouted(typed, 0)
+    cluster.is_listening = False
+    for seconds in range(0, 60, 5):
+        cluster.is_listening = seconds > 40
+        cluster.run(5000)
+        assert cluster.active("web") == standbys[:1]
+
+
+def test_service_stays_where_it_has_been_reached_before_a_restart(typed):
+    cluster = site()
+    cluster.run(3000)
+    (home,) = cluster.active("vip")
+    cluster.unrouted = frozenset({home})
+    assert "is unreachable" in typed(cluster, 1, "resource restart site").err
+    cluster.run(40_000)
+    assert cluster.active("web") == [home]
