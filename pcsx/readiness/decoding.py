@@ -33,6 +33,7 @@ NO_FORECAST: Final = LossForecast(
     failed_devices=[],
     stopped={},
     barred=[],
+    retried=[],
     skips_faults=False,
 )
 

@@ -29,6 +29,7 @@ from pcsx.pe.health.checks import has_failed_checks_too_often
 from pcsx.pe.model import Bundle, Node, Primitive, Role, WorkingSet
 from pcsx.pe.read.working_set import working_set
 from pcsx.pe.reasons import Why
+from pcsx.pe.recovery.start_retries import is_harmless_retry, list_retriable_failures
 from pcsx.pe.schedule import decide
 from pcsx.pe.scores import INFINITY
 from pcsx.pe.simulation.injections import InjectedEvents
@@ -85,6 +86,7 @@ def plan_losses(planner: LossForecaster) -> LossForecast:
         "dead_links": planner.list_dead_links(),
         "stopped": planner.list_stopped(),
         "barred": planner.barred,
+        "retried": planner.list_retried(),
         # Competing services can take the good nodes, and leave only one that will fail.
         "skips_faults": any(WILL_FAIL in node.attrs for node in hosts)
         and not has_competing_services(planner.cib),
@@ -127,6 +129,8 @@ class LossForecaster:
         self.hosts = [node for node in work.nodes if node.online and not node.is_guest]
         self._unfit = {pair for pair in unfit if not _is_active(work, *pair)}
         self._dead_links = _find_dead_links(cib, work)
+        # A retry starts a replica, but says nothing about whether it could be promoted.
+        self._retriable = [pair for pair in list_retriable_failures(work) if not pair[0].promotable]
         self._depends_on_choice = bool(self._unfit) or has_competing_services(cib)
         """Whether the choice among the standbys can decide if a service recovers."""
 
@@ -199,6 +203,7 @@ class LossForecaster:
         """Return why each service stays down, by the plan before or after the fencing of *lost*."""
         cib_after_loss = inject_node_loss(self.cib, self.work, lost, is_fenced=is_fenced)
         after = _schedule(cib_after_loss, self._wall)
+        cib_after_loss, after = self._plan_retries(cib_after_loss, after)
         causes = self._explain_missing(after)
         if is_fenced:
             self._record_full_nodes(after, lost, causes)
@@ -213,6 +218,38 @@ class LossForecaster:
         if is_fenced:
             self._record_successors(after, lost)
         return causes
+
+    def _plan_retries(self, cib: Cib, after: WorkingSet) -> tuple[Cib, WorkingSet]:
+        """Return *cib* and its plan *after*, with the early retries that the DC would make."""
+        if not self._retriable:
+            return cib, after
+
+        placed = {rsc.base_id for _, rsc in list_parts(after) if rsc.assigned is not None}
+        due = [(rsc, node) for rsc, node in self._retriable if rsc.base_id not in placed]
+        if not due:
+            return cib, after
+
+        events = InjectedEvents(cleaned=tuple(f"{rsc.base_id}@{node.name}" for rsc, node in due))
+        cleaned = inject_events(cib, events, self._wall, start_is_fatal=True).cib
+        trial = _schedule(cleaned, self._wall)
+        if is_harmless_retry(after, trial, [rsc for rsc, _ in due]):
+            return cleaned, trial
+        return cib, after
+
+    def list_retried(self) -> list[BarredStandby]:
+        """Return the barred standbys whose failures would all be cleared by early retries."""
+        retriable = {(rsc.base_id, node.name) for rsc, node in self._retriable}
+        lasting = {
+            (rsc.topmost.id, node)
+            for why, id, node, _ in self.work.notes
+            if why in FAILURES and (rsc := self.work.by_id.get(id)) is not None
+            if (rsc.base_id, node) not in retriable
+        }
+        return [
+            bar
+            for bar in self.barred
+            if not bar.is_unhealthy and (bar.service, bar.node) not in lasting
+        ]
 
     def _explain_missing(self, after: WorkingSet) -> dict[str, Cause]:
         """Return why each service that is running now is not in the plan *after*."""

@@ -298,6 +298,8 @@ class LossForecast(TypedDict):
     """The services that should be running, but are down or have no primary; since 0.5."""
     barred: list[BarredStandby]
     """The standbys that `takeovers` leaves out because of a fault; since 0.5."""
+    retried: list[BarredStandby]
+    """Those of them that an early retry would try again; since 0.8."""
     skips_faults: bool
     """Whether every choice of a standby skips those on which a start is known to fail."""
     failed_devices: list[str]

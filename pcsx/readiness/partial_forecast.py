@@ -180,6 +180,8 @@ def _merge(
         "stopped": dict([*stopped.items(), *updated["stopped"].items()][:DOWN_MAX]),
         "barred": [bar for bar in previous["barred"] if bar.service in unchanged]
         + updated["barred"],
+        "retried": [bar for bar in previous["retried"] if bar.service in unchanged]
+        + updated["retried"],
         "down": {node: entries[:DOWN_MAX] for node, entries in down.items()},
         "takeovers": takeover_groups(services),
         "dead_links": dead_links + updated["dead_links"],

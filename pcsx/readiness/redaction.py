@@ -147,6 +147,7 @@ class Redactor:
             "failed_devices": sorted(id for id in forecast["failed_devices"] if id in readable),
             "stopped": {name(id): kind for id, kind in forecast["stopped"].items()},
             "barred": [bar._replace(service=name(bar.service)) for bar in forecast["barred"]],
+            "retried": [bar._replace(service=name(bar.service)) for bar in forecast["retried"]],
             "failing_starts": {
                 lost: [
                     start._replace(service=name(start.service), resource=name(start.resource))

@@ -77,6 +77,7 @@ class TakeoverTable:
         """The standbys that the scheduler would not try, by service."""
         for bar in forecast["barred"]:
             self._barred.setdefault(bar.service, {})[bar.node] = _assess_bar(bar)
+        self._retried = {(bar.service, bar.node) for bar in forecast["retried"]}
 
         self.rows = [
             self._build_row(service, group)
@@ -94,13 +95,22 @@ class TakeoverTable:
         }
         candidates = (node for node in group["standbys"] if node not in excluded)
         standbys = {node: self._assess(service, node) for node in candidates}
+
+        for node, bar in self._barred.get(service, {}).items():
+            if (service, node) in self._retried:
+                retry = Assessment(Grade.EXCUSED, f"{bar.why}, and would be retried", bar.next)
+                standbys[node] = weakest((retry, self._assess(service, node)))
+
         # If the scheduler would find no node for the service, no standby may look ready. An entry
         # without a reason is due to failing starts, which the standbys' own grades already show.
         for entry in (entry for node in active for entry in self._down.get(node, ())):
             if entry["service"] == service and entry["why"]:
                 failure = Assessment(Grade.FAILS, entry["why"], entry.get("next", ""))
                 standbys = {node: weakest((own, failure)) for node, own in standbys.items()}
-        standbys |= self._barred.get(service, {})
+
+        for node, bar in self._barred.get(service, {}).items():
+            if standbys.setdefault(node, bar).grade is Grade.FAILS:
+                standbys[node] = bar
         return ServiceRow(service, active, dict(sorted(standbys.items())))
 
     def _replicated_members(self, service: str) -> list[tuple[str, States]]:

@@ -5,7 +5,17 @@ from __future__ import annotations
 import pytest
 
 from pcsx.readiness.forecast import forecast
-from tests.pe.small import NOON, clone, cluster, group, history, operation, primitive, started
+from tests.pe.small import (
+    NOON,
+    clone,
+    cluster,
+    group,
+    history,
+    operation,
+    primitive,
+    started,
+    with_setup_defaults,
+)
 
 SHOP = group("shop", primitive("vip"), primitive("web"))
 ON_A = {"a": started("vip") + started("web")}
@@ -115,3 +125,25 @@ def test_clone_that_runs_the_health_checks_is_not_a_service():
     histories = {"a": started("web") + started("pcsx-checker")}
     outages = down(primitive("web") + checker, nodes="a", histories=histories)
     assert [entry["service"] for entry in outages["a"]] == ["web"]
+
+
+@pytest.mark.parametrize(("meta", "is_retried"), [("", True), ("migration-threshold=1", False)])
+def test_early_retry_counts_as_a_recovery(meta: str, is_retried: bool):
+    shop = group("shop", primitive("vip"), primitive("web", meta=meta))
+    failed = history("web", operation("web", "start", 1, rc=1), operation("web", "stop", 2))
+    cib = cluster(
+        shop,
+        nodes="a b c",
+        histories=ON_A | dict.fromkeys("bc", failed),
+        attributes=dict.fromkeys("bc", "fail-count-web#start_0=INFINITY #start-failures:web=1"),
+    )
+
+    def record_failures(tree) -> None:
+        for pair in tree.iterfind(".//nvpair[@name='#start-failures:web']"):
+            pair.set("value", f"1 {int(NOON.timestamp())}")
+
+    result = forecast(with_setup_defaults(cib).edited(record_failures), NOON)
+
+    assert [bar.node for bar in result["barred"]] == ["b", "c"]
+    assert result["retried"] == (result["barred"] if is_retried else [])
+    assert bool(result["down"]["a"]) != is_retried

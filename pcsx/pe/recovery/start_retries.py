@@ -78,8 +78,23 @@ def retry_failed_starts(work: WorkingSet, place: PlaceResources) -> None:
             return
 
 
-def _possible_retries(work: WorkingSet) -> Iterator[_Retry]:
-    """Yield the retries of the resources that have no healthy instance, and no node for one."""
+def list_retriable_failures(work: WorkingSet) -> list[tuple[Primitive, Node]]:
+    """Return each resource and node whose failure would be retried if no other node were left."""
+    records = _read_records(work)
+    if not records:
+        return []
+
+    instances = {history_name(rsc): rsc for rsc in _primitives(work)}
+    return [
+        (rsc, node)
+        for name, by_node in records.items()
+        if (rsc := instances.get(name)) is not None and _allows_retries(work, rsc)
+        for node in by_node
+    ]
+
+
+def _read_records(work: WorkingSet) -> dict[str, dict[Node, StartFailures]]:
+    """Return the records of the resources that have a fail count on an available node."""
     records: dict[str, dict[Node, StartFailures]] = {}
     for node in work.nodes:
         if not node.available:
@@ -90,7 +105,12 @@ def _possible_retries(work: WorkingSet) -> Iterator[_Retry]:
                 name = attribute.removeprefix(START_FAILURES)
                 if _failed_operations(node, name):
                     records.setdefault(name, {})[node] = failures
+    return records
 
+
+def _possible_retries(work: WorkingSet) -> Iterator[_Retry]:
+    """Yield the retries of the resources that have no healthy instance, and no node for one."""
+    records = _read_records(work)
     instances: dict[str, list[Primitive]] = {}
     if records:
         for top in work.resources:
@@ -119,13 +139,18 @@ def _possible_retries(work: WorkingSet) -> Iterator[_Retry]:
 
 
 def _may_retry(work: WorkingSet, rsc: Primitive) -> bool:
-    """Return whether *rsc* is down, and neither a setting nor a past fencing forbids a retry."""
+    """Return whether *rsc* is down, and nothing forbids a retry."""
     if rsc.assigned is not None or (rsc.active and not rsc.failed) or rsc.pending_task == "start":
-        return False
-    if not rsc.managed or rsc.removed or rsc.target_role == Role.STOPPED or rsc.reconnect_ms:
         return False
     # An expired failure is being cleared anyway, together with those of other operations.
     if any(action.task == "clear_failcount" for action in rsc.actions):
+        return False
+    return _allows_retries(work, rsc)
+
+
+def _allows_retries(work: WorkingSet, rsc: Primitive) -> bool:
+    """Return whether neither a setting nor a past fencing forbids a retry of *rsc*."""
+    if not rsc.managed or rsc.removed or rsc.target_role == Role.STOPPED or rsc.reconnect_ms:
         return False
     fenced_for = (id for node in work.nodes for id in node.attrs.get(CAUSED_FENCING, "").split())
     if any(id.partition(":")[0] == rsc.base_id for id in fenced_for):
@@ -163,13 +188,17 @@ def _would_start_harmlessly(work: WorkingSet, retries: list[_Retry], place: Plac
     trial = read(document, work.wall, sanitized=work.sanitized, devices=work.fencing_available)
     trial.omitted_counts = work.omitted_counts
     place(trial)
+    return is_harmless_retry(work, trial, [retry.rsc for retry in retries])
 
+
+def is_harmless_retry(work: WorkingSet, trial: WorkingSet, retried: list[Primitive]) -> bool:
+    """Return whether *trial* places one of *retried*, and keeps running what *work* does."""
     placed = {history_name(rsc) for rsc in _primitives(trial) if rsc.assigned is not None}
-    is_useful = any(history_name(retry.rsc) in placed for retry in retries)
+    is_useful = any(history_name(rsc) in placed for rsc in retried)
 
     # Only the virtual IPs of its group may move. Otherwise, an idle virtual IP would tie a service
     # to the node on which it has failed last.
-    movable = {id for retry in retries for id in _virtual_ips_of(retry.rsc)} & placed
+    movable = {id for rsc in retried for id in _virtual_ips_of(rsc)} & placed
     return is_useful and all(name in movable for name, *_ in _staying(work) - _staying(trial))
 
 
