@@ -167,6 +167,23 @@ class Units:
         if self._bus is not None:
             self._bus.close()
 
+    async def is_shutdown_waiting(self) -> bool:
+        """Return whether the machine is shutting down, and a unit other than ours is stopping."""
+        bus = await self._ensure_connected()
+        if bus is None:
+            return False
+
+        try:
+            if await bus.property(MANAGER_PATH, MANAGER, "SystemState") != "stopping":
+                return False
+            (jobs,) = await bus.call(MANAGER_PATH, MANAGER, "ListJobs")
+        except (DbusError, Disconnected):
+            return False
+        return any(
+            (task, state) == ("stop", "running") and unit != PCSX_UNIT
+            for _, unit, task, state, *_ in jobs
+        )
+
     async def _run(self, number: int, invocation: Invocation, unit_task: UnitTask) -> None:
         began_ms = self._clock_ms()
         exit: Exit | None = None

@@ -44,6 +44,7 @@ from pcsx.daemon.io.listener import Listener
 from pcsx.daemon.io.own_addresses import own_addresses, source_to
 from pcsx.daemon.io.pacemaker_watch import PacemakerWatch
 from pcsx.daemon.io.planner import Planner
+from pcsx.daemon.io.poweroff_wait import PoweroffWait
 from pcsx.daemon.io.readiness_work import ReadinessWork
 from pcsx.daemon.io.request_queue import RequestQueue
 from pcsx.daemon.io.searches import Searches
@@ -233,9 +234,14 @@ class World:
         self._keys_lock = asyncio.Lock()
         self._decisions_lock = asyncio.Lock()
 
+        self._poweroff_wait = PoweroffWait(
+            self._spawn_task,
+            lambda child, exit: self.feed(events.ChildExited(child, exit)),
+            lambda: self._units.is_shutdown_waiting(),
+        )
         self._children = Children(
             loop,
-            lambda child, exit: self.feed(events.ChildExited(child, exit)),
+            self._poweroff_wait.on_exit,
             group_begins=self._group_callbacks[0],
             group_ends=self._group_callbacks[1],
         )
@@ -482,10 +488,12 @@ class World:
                 if invocation.unit is not None:
                     self._units.spawn(child, invocation)
                 elif not self._container_pipes.call(child, invocation):
+                    self._poweroff_wait.watch(child, invocation)
                     self._children.spawn(child, invocation)
             case out.LoadAgent(child, argv, env, login):
                 self._children.load(child, (argv, env), login)
             case out.Kill(child):
+                self._poweroff_wait.release(child)
                 if not (self._units.kill(child) or self._container_pipes.kill(child)):
                     self._children.kill(child)
             case out.PlanTransition() | out.PrepareLoss() | out.ComputeStatus() | out.TryPlan():
