@@ -25,6 +25,7 @@ from pcsx.protocol import (
     RingStatus,
     Transitions,
 )
+from pcsx.shell.agents.env_files import read_environment_secrets
 from pcsx.shell.agents.secrets import private_in
 from pcsx.shell.base.files import write_bytes
 from pcsx.shell.core.run import Run
@@ -98,7 +99,7 @@ def _secrets(run: Run) -> list[str]:
         return []
     run.private.update(_names_to_hide(run, cib))
     try:
-        values = secrets_of(cib, private_in(run, cib))
+        values = [*secrets_of(cib, private_in(run, cib)), *read_environment_secrets(cib)]
     except PcsxError:
         return []
     return [*values, *(json.dumps(text)[1:-1] for text in values)]
