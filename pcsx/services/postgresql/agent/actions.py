@@ -145,6 +145,10 @@ class Agent:
         self.server.stop(self.parameters.timeout_s)
         self.cluster.report_stop()
         self.inspection.forget()
+
+        # The node may be leaving the cluster. A start writes the password again.
+        with contextlib.suppress(OSError):  # a failed stop would get the node fenced
+            os.unlink(f"{self.server.state_dir}/password")
         return OK
 
     def _fail_if_disk_hangs(self) -> None:
