@@ -59,7 +59,7 @@ class ApplicationServer(UnitServer):
         if values.get("is_job"):  # `job/parts.py` describes the resource
             return {}, []
         if not name:
-            return {}, [*_check_shell_syntax(values), *_check_udp_replies(values, cib)]
+            return {}, [*_check_shell_syntax(values)]
 
         # An existing resource keeps its timeouts, and the readiness checks watch its unit.
         units: dict[str, Values] = {}
@@ -76,7 +76,6 @@ class ApplicationServer(UnitServer):
         return timeouts, [
             *_check_stops(name, units),
             *_check_is_watched(values, units),
-            *_check_udp_replies(values, cib),
         ]
 
     def derive(self, values: Values) -> Values:
@@ -201,19 +200,6 @@ def _check_is_watched(values: Values, units: dict[str, Values]) -> Iterator[Find
     if not (values["port"] or values["url"]) and any(map(is_unwatched, units.values())):
         hint = "Add port=, such as port=51820/udp, or see pcsx resource check add --help."
         yield Finding.warning("recipe-value", "unit", UNWATCHED.format(values["unit"]), hint=hint)
-
-
-def _check_udp_replies(values: Values, cib: Cib | None) -> Iterator[Finding]:
-    """The kernel rewrites a container's replies, but a program has to choose their source."""
-    is_new = cib is None or not agent_of(cib, f"{values['id']}-server")
-    is_udp = values["port"].lower().endswith("/udp")
-    if is_new and is_udp and values["ip"] and not values["compose"]:
-        text = (
-            "a UDP program that listens on all addresses may reply from the node's own address, "
-            "which clients ignore and the health check cannot detect. Bind it to the virtual IP, "
-            "or test it from a client"
-        )
-        yield Finding.warning("recipe-value", "port", text)
 
 
 def _list_members(values: Values, cib: Cib | None) -> list[str]:

@@ -138,6 +138,8 @@ class VirtualAddress(AddressPart):
                 variables[f"agent of {id}"] = agents[id]
             if is_moved(via) and _belongs_on_loopback(address.ip, stored, nodes):
                 variables[f"nic of {id}"] = LOOPBACK
+            if stored and "udp_port" not in stored:
+                variables[f"udp_port of {id}"] = ""  # a new parameter would restart it too
         return variables, []
 
     def _choose_via(self, values: Values, cib: Cib | None, agents: Mapping[str, str]) -> str:
@@ -180,6 +182,7 @@ class VirtualAddress(AddressPart):
         for id, address in zip(ip_ids, self._list_addresses(values), strict=True):
             agent = values.get(f"agent of {id}", self._agent)
             parameters = {"ip": address.ip, "cidr_netmask": address.prefix}
+            parameters["udp_port"] = self._choose_udp_port(values, id)
             params = format_params(parameters | {"nic": self._choose_nic(values, id)})
             yield " ".join(filter(None, (f"primitive {id} {agent}", params, self.meta, MONITOR)))
         yield from values.get(f"{self.via_name}_text", "").splitlines()
@@ -246,7 +249,7 @@ class VirtualAddress(AddressPart):
         ip_settings = []
         if self.is_declarative:
             route_settings.append("token")
-            ip_settings += ["cidr_netmask", "nic"]
+            ip_settings += ["cidr_netmask", "nic", "udp_port"]
         elif values.get(self.via_name) == ARP:
             ip_settings.append("nic")  # the loopback of a routed address sends no ARP
 
@@ -255,8 +258,10 @@ class VirtualAddress(AddressPart):
 
     def needs(self, values: Values, node: MachineFacts) -> Iterable[Unmet]:
         for index, address in enumerate(self._list_addresses(values)):
-            nic = self._choose_nic(values, self._ip_id(values, index))
-            yield from needs.address(node, address.ip, nic)
+            id = self._ip_id(values, index)
+            yield from needs.address(node, address.ip, self._choose_nic(values, id))
+            if self._choose_udp_port(values, id):
+                yield from needs.program(node, "nft", needs.install(node, "nftables"))
 
     def advise(self, values: Values) -> str:
         # An application often has no clients at all.
@@ -274,6 +279,13 @@ class VirtualAddress(AddressPart):
 
     def _choose_nic(self, values: Values, id: str) -> str:
         return values.get("nic") or values.get(f"nic of {id}", "")
+
+    def _choose_udp_port(self, values: Values, id: str) -> str:
+        """Return the port whose replies the virtual IP *id* rewrites. An engine does so itself."""
+        match = re.fullmatch("([0-9]+)/udp", values.get("port", "").lower())
+        if match is None or values.get("compose") or self._agent != AGENT:
+            return ""
+        return values.get(f"udp_port of {id}", match[1])
 
     def _ip_id(self, values: Values, index: int) -> str:
         return numbered(substitute(f"{self.prefix}ip", values), index)

@@ -6,6 +6,7 @@ import shlex
 
 import pytest
 
+from pcsx.cib.edit.read import every_parameter
 from pcsx.cib.resources.health_checks import configured
 from pcsx.services.app.config import Application, unit_name
 from pcsx.text.redact import redacted_words
@@ -196,11 +197,13 @@ def test_command_without_a_user_names_root_so_that_it_has_a_home():
     assert "User=root\n" in Application.parse({"command": "/a"}).unit_file
 
 
-def test_new_udp_service_is_warned_about_the_source_of_its_replies(shell: Shell):
+def test_only_a_new_udp_service_has_its_replies_rewritten(shell: Shell):
     command = "recipe app vpn command=/a ip=192.0.2.9 port=1194/udp"
-    assert "Bind it to the virtual IP" in shell(command).err
-    assert "Bind it" not in shell(f"{command} --update").err
-    assert "Bind it" not in shell("recipe app web command=/a ip=192.0.2.8 port=80").err
+    shell.must(command, command)
+    assert every_parameter(shell.cib, "vpn-ip")["udp_port"] == "1194"
+
+    shell.must("resource update vpn-ip udp_port= --force", f"{command} --update")
+    assert "udp_port" not in every_parameter(shell.cib, "vpn-ip")
 
 
 def test_udp_port_is_checked_at_the_virtual_ip(shell: Shell):

@@ -48,6 +48,12 @@ def _parse_prefix(text: str, bits: int) -> int:
     raise ActionFailed(f"cidr_netmask={text} is not a valid prefix length", NOT_CONFIGURED)
 
 
+def _parse_port(text: str) -> int:
+    """Return the port *text*, or 0 if it is invalid."""
+    is_number = text.isascii() and text.isdecimal() and len(text) <= 5
+    return int(text) if is_number and int(text) < 65536 else 0
+
+
 class VipResource:
     """The resource that the environment describes. Each public method is an action."""
 
@@ -55,10 +61,13 @@ class VipResource:
         self._text = get_parameter("ip")
         self._nic = get_parameter("nic")
         self._ip = _parse_ip(self._text)
+        self._udp_port = _parse_port(get_parameter("udp_port"))
 
     def validate(self) -> int:
         """Check the parameters, and that this node has an interface for the address."""
         self._choose_interface()
+        if get_parameter("udp_port") and not self._udp_port:
+            raise ActionFailed("udp_port must be a number from 1 to 65535", NOT_CONFIGURED)
         return OK
 
     def start(self) -> int:
@@ -68,7 +77,21 @@ class VipResource:
             if not interface.is_up:
                 interface.bring_up()
             netlink.add_address(self._ip, prefix, interface.index)
+        self._set_udp_replies(is_wanted=True)
         return self.announce()
+
+    def _set_udp_replies(self, *, is_wanted: bool) -> None:
+        if not (self._udp_port and self._ip):
+            return
+
+        # Imported late, because it would slow the start of every other address.
+        from pcsx.services.virtual_ip.agent.udp_replies import UdpReplies
+
+        replies = UdpReplies(self._text, self._udp_port)
+        if is_wanted:
+            replies.install()
+        else:
+            replies.remove()
 
     def announce(self) -> int:
         """Announce the address if this node has it, whichever agent has added it."""
@@ -90,6 +113,7 @@ class VipResource:
             except OSError:
                 if self._find_assigned():
                     raise
+        self._set_udp_replies(is_wanted=False)
         return OK
 
     def monitor(self) -> int:
@@ -105,6 +129,7 @@ class VipResource:
             raise ActionFailed(f"{self._text} is disabled, because another machine is using it")
         if belongs_here:
             self._announce()
+            self._set_udp_replies(is_wanted=True)
         return OK
 
     def _restore(self) -> bool:

@@ -26,6 +26,12 @@ subnet. An IPv6 link-local address needs this parameter.</longdesc>
 <shortdesc lang="en">Network interface</shortdesc>
 <content type="string" default=""/>
 </parameter>
+<parameter name="udp_port">
+<longdesc lang="en">The port of a UDP server. Its replies to clients of this address are sent from this
+address, even if it listens on all addresses. This needs nftables.</longdesc>
+<shortdesc lang="en">Port whose UDP replies come from this address</shortdesc>
+<content type="string" default=""/>
+</parameter>
 </parameters>
 <actions>
 <action name="start" timeout="20s"/>

@@ -32,6 +32,20 @@ connections = [socket.create_connection((host, 80)) for host in sys.argv[1:]]
 print(flush=True)
 sys.stdin.read()
 """
+UDP_SERVER = """import os, socket, sys, threading
+threading.Thread(target=lambda: (sys.stdin.read(), os._exit(0))).start()
+server = socket.socket(socket.AF_INET6, socket.SOCK_DGRAM)
+server.bind(("::", 53))
+print(flush=True)
+while True:
+    server.sendto(*server.recvfrom(100))
+"""
+UDP_CLIENT = """import socket, sys
+client = socket.socket(socket.AF_INET6 if ":" in sys.argv[1] else socket.AF_INET, socket.SOCK_DGRAM)
+client.settimeout(30)
+client.sendto(b"?", (sys.argv[1], 53))
+print(client.recvfrom(100)[1][0])
+"""
 
 
 @contextmanager
@@ -43,8 +57,10 @@ def background(*words: str) -> Iterator[int]:
 
 
 class Machine:
-    def __init__(self, pid: int) -> None:
-        self.enter = ["nsenter", f"--target={pid}", "--user", "--net", "--preserve-credentials"]
+    def __init__(self, pid: int, *, is_root: bool = False) -> None:
+        self.enter = ["nsenter", f"--target={pid}", "--net"]
+        if not is_root:
+            self.enter += ["--user", "--preserve-credentials"]
 
     def sh(self, script: str) -> str:
         return subprocess.check_output([*self.enter, "sh", "-ec", script], text=True)
@@ -66,22 +82,24 @@ class Machine:
 
 
 @pytest.fixture
-def machines() -> Iterator[tuple[Machine, Machine]]:
+def machines(request: pytest.FixtureRequest) -> Iterator[tuple[Machine, Machine]]:
     if not shutil.which("ip") or subprocess.run([*UNSHARE, "true"], check=False).returncode:
         pytest.skip("needs iproute2 and user namespaces")
     idle = ("sh", "-c", "echo; exec cat")
-    with background(*UNSHARE, *idle) as node_pid:
-        node = Machine(node_pid)
+    is_root = request.node.get_closest_marker("live") is not None
+    with background(*(["unshare", "--net"] if is_root else UNSHARE), *idle) as node_pid:
+        node = Machine(node_pid, is_root=is_root)
         with background(*node.enter, "unshare", "--net", *idle) as pid:
+            client = Machine(pid, is_root=is_root)
             node.sh(f"ip link add eth0 address {MAC} type veth peer name eth0 netns {pid}")
-            for number, machine in enumerate((node, Machine(pid)), 1):
+            for number, machine in enumerate((node, client), 1):
                 machine.sh(
                     f"ip address add 192.0.2.{number}/24 dev eth0; ip link set eth0 up;"
                     f"ip address add 2001:db8::{number}/64 dev eth0 nodad; ip link set lo up"
                 )
-            for machine in (node, Machine(pid)):
+            for machine in (node, client):
                 until(lambda m=machine: "fe80" in m.sh("ip address"), 10, "the link is up")
-            yield node, Machine(pid)
+            yield node, client
 
 
 @pytest.mark.parametrize(("ip", "prefix", "peer"), [(V4, 24, "192.0.2.2"), (V6, 64, "2001:db8::8")])
@@ -95,6 +113,27 @@ def test_address_is_added_announced_and_removed(machines, ip, prefix, peer):
     until(lambda: client.has_learned(ip), 10, "the client has the new MAC address")
     assert [node.agent(action, ip=ip) for action in ("stop", "monitor")] == [0, 7]
     assert f" {ip}/" not in node.sh("ip address")
+
+
+@pytest.mark.live  # in a user namespace, nftables may not rewrite packets
+@pytest.mark.parametrize(("ip", "own"), [(V4, "192.0.2.1"), (V6, "2001:db8::1")])
+def test_udp_server_replies_from_the_address_that_the_client_has_used(machines, ip, own):
+    node, client = machines
+
+    def find_source(target: str) -> str:
+        return client.sh(shlex.join([sys.executable, "-c", UDP_CLIENT, target])).strip()
+
+    with background(*node.enter, sys.executable, "-c", UDP_SERVER):
+        assert node.agent("start", ip=ip, udp_port="53") == 0
+        assert (find_source(ip), find_source(own)) == (ip, own)
+
+        node.sh("nft flush ruleset")
+        assert find_source(ip) == own
+        assert node.agent("monitor", ip=ip, udp_port="53", CRM_meta_interval="10000") == 0
+        assert find_source(ip) == ip
+
+    assert node.agent("stop", ip=ip, udp_port="53") == 0
+    assert not node.sh("nft list tables")
 
 
 @pytest.mark.parametrize(("ip", "options"), [(V4, ""), (V6, "nodad")])
