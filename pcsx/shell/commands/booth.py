@@ -13,7 +13,8 @@ from pcsx.change.intent import Intent
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import read
 from pcsx.cib.edit.delete import delete
-from pcsx.errors import Failed, Finding, NoCluster, Refused
+from pcsx.errors import Failed, Finding, NoCluster, PcsxError, Refused
+from pcsx.shell.base.called import is_called
 from pcsx.shell.base.files import read_text
 from pcsx.shell.commands import ticket as by_hand
 from pcsx.shell.core import args
@@ -42,6 +43,9 @@ FILES: Final = {
     "name": "Name of the booth configuration.",
 }
 KEY_BYTES: Final = 64
+ACQUIRE_AFTER_MIN_S: Final = 120
+"""It leaves room for services that are tied to the ticket later."""
+_REACTION_S: Final = 10
 
 
 def _paths(run: Run) -> tuple[Path, Path, str]:
@@ -183,6 +187,9 @@ command.add_command(TICKET)
 def add_ticket(run: Run, words: list[str]) -> None:
     """Add a ticket to booth's configuration.
 
+    By default, acquire-after allows the services that need the ticket to stop, and is at least two
+    minutes.
+
     \b
     Example:
         pcsx booth ticket add sales expire=600 timeout=10
@@ -194,8 +201,33 @@ def add_ticket(run: Run, words: list[str]) -> None:
     if name in booth_conf.tickets:
         text = f"booth ticket name '{name}' already exists in configuration"
         raise Refused([Finding.error("booth-ticket", name, text)])
+
+    # With booth's own default of 0, the other site starts the services while they are stopping.
+    is_automatic = options.get("mode", "").lower() != "manual"
+    is_set = "acquire-after" in options or "acquire-after" in dict(
+        booth_conf.tickets.get("__defaults__", ())
+    )
+    if is_automatic and not is_set and not is_called("pcs", "crm"):
+        options["acquire-after"] = str(_choose_acquire_after_s(run, name))
+
     booth_conf.tickets[name] = list(options.items())
     _write(run, _paths(run)[0], booth_conf.text().encode(), mode=0o644)
+
+
+def _choose_acquire_after_s(run: Run, ticket: str) -> int:
+    """Return how long a site may need to stop the services of *ticket* after it has expired."""
+    from pcsx.cib.resources.required_stops import without_ticket
+    from pcsx.cib.resources.stop_time import stop_rules_of
+
+    try:
+        cib = run.cib()
+    except PcsxError:  # an arbitrator has no cluster
+        return ACQUIRE_AFTER_MIN_S
+
+    required = without_ticket(cib, ticket, is_standby=False)
+    ids = {*required.stopped, *required.demoted}
+    stop_ms = sum(limit_ms for id, limit_ms in stop_rules_of(cib).limits if id in ids)
+    return max(ACQUIRE_AFTER_MIN_S, stop_ms // 1000 + _REACTION_S)
 
 
 @TICKET.verb("delete", "remove", usage="TICKET", intent=Intent.DELETES, options=FILES)

@@ -53,7 +53,8 @@ def test_the_ticket_moves_after_the_loss_of_a_site(waiting_nodes: Cluster, figur
 
     machines.everywhere("rm -f /etc/booth/booth.*")
     run(manual("pcsx booth setup"))
-    run(manual("pcsx booth ticket add").replace("600", f"{EXPIRE_S} timeout=2 retries=4"))
+    timing = f"{EXPIRE_S} timeout=2 retries=4 acquire-after=0"
+    run(manual("pcsx booth ticket add").replace("600", timing))
     run("tar -C /etc -cf /host/booth.tar booth")
     for node in machines.nodes[1:]:
         shutil.copy(machines.folder("n1") / "booth.tar", machines.folder(node))
