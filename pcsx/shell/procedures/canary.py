@@ -1,9 +1,9 @@
 """Choose the canaries of a rolling update: services to test on a node that was just updated.
 
 Without such a test, every idle node could be updated before any service reveals that the update
-breaks it. An update is *proven* on a node once the services have passed their health checks after
-it. Each service needs testing on only one updated node, so every node records its last update in a
-node attribute.
+breaks it. An update is *proven* on a node once the services have passed their health checks or
+monitors after it. Each service needs testing on only one updated node, so every node records its
+last update in a node attribute.
 """
 
 from __future__ import annotations
@@ -15,9 +15,11 @@ from typing import Final, NamedTuple
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import nodes
 from pcsx.common.checksums import checksum_of
-from pcsx.pe.health.checks import instances_on
+from pcsx.pe.health.checks import instances_on, is_checker
+from pcsx.pe.model import Primitive, WorkingSet
 from pcsx.pe.read.working_set import working_set
 from pcsx.readiness.parts import requires_failover
+from pcsx.services.catalog import COMMAND_AGENTS, CONTAINER_AGENTS, SCHEDULED_AGENTS
 from pcsx.shell.procedures.drill_plan import places_of, scores_for
 from pcsx.shell.procedures.health import required_checks
 
@@ -68,7 +70,8 @@ def next_canary(cib: Cib, node: str, wall: datetime, tried: Sequence[str] = ()) 
     def can_run(id: str, target: str) -> bool:
         return places[id] == (target,) or not isinstance(scores_for(cib, wall, id, target), str)
 
-    for id in dict.fromkeys(_unchecked_services(cib, node, wall)):
+    services = (*_unchecked_services(cib, node, wall), *_monitored_services(cib, node, wall))
+    for id in dict.fromkeys(services):
         is_candidate = id not in tried and len(places.get(id, ())) == 1
         if is_candidate and not any(can_run(id, other) for other in proven) and can_run(id, node):
             return id
@@ -76,7 +79,7 @@ def next_canary(cib: Cib, node: str, wall: datetime, tried: Sequence[str] = ()) 
 
 
 def resident_canaries(cib: Cib, node: str, wall: datetime) -> list[str]:
-    """Return the health-checked resources that are already running on the updated *node*.
+    """Return the checked or monitored resources that are already running on the updated *node*.
 
     Clone instances and services that prefer the node need no move, but must be watched too. The
     list is empty if another node has already proven the update.
@@ -86,7 +89,38 @@ def resident_canaries(cib: Cib, node: str, wall: datetime) -> list[str]:
     if updated_node is None or _proven_peers(cib, node, wall):
         return []
     entries = (entry for entry in required_checks(cib) if not entry.check.is_of_network)
-    return sorted({entry.resource for entry in entries if instances_on(work, entry, updated_node)})
+    checked = {entry.resource for entry in entries if instances_on(work, entry, updated_node)}
+    monitored = {rsc.base_id for rsc in _list_monitored(work) if updated_node in rsc.active}
+    return sorted(checked | monitored)
+
+
+def _list_monitored(work: WorkingSet) -> Iterator[Primitive]:
+    """Yield the running services whose agent monitors them. A job would lose its current run."""
+    for top in work.resources:
+        for rsc in top.primitives():
+            is_service = not (
+                rsc.is_fence_device or rsc.agent in SCHEDULED_AGENTS or is_checker(rsc)
+            )
+            if is_service and rsc.active and any(op.name == "monitor" for op in rsc.ops):
+                yield rsc
+
+
+def _monitored_services(cib: Cib, node: str, wall: datetime) -> Iterator[str]:
+    """Yield one service for each monitored program that is not running on *node* yet.
+
+    One is enough, or the first updated node would get all virtual machines of the cluster.
+    """
+    places = places_of(cib, wall)
+    services: dict[tuple[str, ...], list[str]] = {}
+    for rsc in _list_monitored(working_set(cib, wall)):
+        if rsc.topmost.id in places and requires_failover(rsc) and requires_failover(rsc.topmost):
+            runs_any_program = rsc.agent in COMMAND_AGENTS or rsc.agent in CONTAINER_AGENTS
+            program = (rsc.base_id,) if runs_any_program else rsc.agent
+            services.setdefault(program, []).append(rsc.topmost.id)
+
+    for ids in services.values():
+        if not any(node in places[id] for id in ids):
+            yield ids[0]
 
 
 def _proven_peers(cib: Cib, node: str, wall: datetime) -> list[str]:

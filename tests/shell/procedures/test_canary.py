@@ -47,7 +47,17 @@ def test_node_that_cannot_run_a_service_proves_nothing_about_it():
     assert canary(updated(cib, "n2"), "n3") == "web"
 
 
-def test_service_without_a_deciding_check_is_not_moved():
+def test_one_service_for_each_monitored_agent_is_a_canary():
+    monitor = '<operations><op id="{}-op" name="monitor" interval="10s"/></operations>'
+    cib = running("".join(primitive(id, monitor.format(id)) for id in ("db", "other")))
+    cib = with_update_begun(cib, "n3", ["upgrade"], NOON)
+
+    assert next_canary(cib, "n3", NOON) == "db"
+    assert next_canary(cib, "n3", NOON, tried=["db"]) == ""
+    assert canary(updated(cib, "n3"), "n2") == ""
+
+
+def test_service_without_a_deciding_check_or_a_monitor_is_not_moved():
     cib = running(primitive("plain") + checked("soft", "tcp://127.0.0.1:80 on-fail=warn"))
     assert canary(cib, "n3") == ""
 
