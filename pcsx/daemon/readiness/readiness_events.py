@@ -1,4 +1,4 @@
-"""Records in the event history when failover readiness is lost or restored."""
+"""Records in the event history when failover readiness is lost, gets worse, or is restored."""
 
 from __future__ import annotations
 
@@ -20,6 +20,28 @@ from pcsx.values import Now
 CHECK_MS: Final = 5000
 _TASKS: Final = {"lost": EventTask.READINESS_LOST, "whole": EventTask.READINESS_RESTORED}
 """The event for each state of failover readiness. `whole` means ready."""
+
+_Fault = tuple[str, ...]
+
+
+def _list_faults(readiness: Readiness) -> set[_Fault]:
+    """Return an identity for each fault, which stays the same when the services move."""
+    faults: set[_Fault] = {
+        (problem["kind"], problem["next"], *problem["resources"])
+        for problem in readiness["problems"]
+    }
+    faults.update(
+        ("standby", row["service"], standby["node"])
+        for row in readiness["services"]
+        for standby in row["standbys"]
+        if standby["answer"] == "will-fail"
+    )
+    faults.update(
+        ("fencing", rating["node"])
+        for rating in readiness["fencing"]
+        if rating["answer"] == "will-fail"
+    )
+    return faults
 
 
 class ReadinessEvents(MemberPart):
@@ -45,6 +67,8 @@ class ReadinessEvents(MemberPart):
         """The event that was missing from the history at the last check, if any."""
         self._verdict: tuple[ReadinessFacts, Readiness] | None = None
         """The last inputs and their verdict. An idle cluster has the same at each check."""
+        self._known_faults: set[_Fault] | None = None
+        """The faults that the recorded losses cover. None if another leader may have seen more."""
 
     @property
     def deadline_ms(self) -> int | None:
@@ -72,8 +96,11 @@ class ReadinessEvents(MemberPart):
 
         task = _TASKS.get(readiness["state"])
         recorded = self._history_writer.last_task(_TASKS.values(), EventTask.READINESS_LOST)
-        if not task or task == recorded:
+        if not task:
             return None, ""
+        if task == recorded:
+            new_faults = self._describe_new_faults(readiness)
+            return (task, new_faults) if new_faults else (None, "")
 
         # The verdict counts a silent node until it is declared lost. The history would then show
         # "failover is ready" right after that node's failure.
@@ -90,10 +117,36 @@ class ReadinessEvents(MemberPart):
             return task, ""
         return task, f"{readiness['text']} ({'; '.join(reasons)})"
 
+    def _describe_new_faults(self, readiness: Readiness) -> str:
+        """Return the faults that have appeared since a loss was recorded, or ""."""
+        if readiness["state"] != "lost" or self._known_faults is None:
+            return ""
+        if _list_faults(readiness) <= self._known_faults:
+            return ""
+
+        standbys = (standby for row in readiness["services"] for standby in row["standbys"])
+        ratings = (*standbys, *readiness["fencing"])
+        texts = [rating["why"] for rating in ratings if rating["answer"] == "will-fail"]
+        texts += [problem["text"].removesuffix(".") for problem in readiness["problems"]]
+        return "; ".join(dict.fromkeys(texts))
+
     def tick(self, now: Now) -> list[Effect]:
         """Record a change of failover readiness."""
         self._check_ms = now.ms + CHECK_MS
         task, reason = self._pending_event() if self._is_idle() else (None, "")
         before = self._last_task
         self._last_task = task
-        return self._history_writer.record(task, reason, "", now) if task and task == before else []
+        if task is None or task != before:
+            self._adopt_faults()
+            return []
+
+        assert self._verdict is not None
+        earlier = self._known_faults if task is EventTask.READINESS_LOST else None
+        self._known_faults = (earlier or set()) | _list_faults(self._verdict[1])
+        self._last_task = None
+        return self._history_writer.record(task, reason, "", now)
+
+    def _adopt_faults(self) -> None:
+        """Assume that the faults that a new leader finds have been reported."""
+        if self._known_faults is None and self._verdict and self._verdict[1]["state"] == "lost":
+            self._known_faults = _list_faults(self._verdict[1])

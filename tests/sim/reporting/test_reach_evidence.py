@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from pcsx.common.history_model import EventTask
 from pcsx.daemon.state.ledger import Ledger
 from pcsx.shell.procedures import drill
 from tests.sim.outages import restart_all
@@ -236,3 +237,26 @@ def test_service_stays_where_it_has_been_reached_before_a_restart(typed):
     assert "is unreachable" in typed(cluster, 1, "resource restart site").err
     cluster.run(40_000)
     assert cluster.active("web") == [home]
+
+
+def test_further_fault_is_recorded_while_readiness_is_lost(typed):
+    def count_losses() -> int:
+        cluster.run(20_000)
+        history = cluster.members()[0].node.member.cluster_state.ledger.event_history
+        return sum(event.task == EventTask.READINESS_LOST for event in history.about(""))
+
+    cluster = site(nodes=3)
+    (home,) = cluster.active("vip")
+    standby, spare = sorted(cluster.standbys())
+    assert count_losses() == 0
+
+    assert not typed(cluster, int(spare[1]), "cluster stop --force").status
+    assert [count_losses(), count_losses()] == [1, 1]
+
+    cluster.unrouted = frozenset({standby})
+    line = f"constraint location site prefers {standby} --force"
+    assert not typed(cluster, int(home[1]), line).status
+    cluster.run(10_000)
+    line = f"constraint delete location-site-{standby}-INFINITY"
+    assert not typed(cluster, int(home[1]), line).status
+    assert 1 < count_losses() == count_losses()
