@@ -22,7 +22,7 @@ from pcsx.cib.resources.removals import Removal
 from pcsx.cib.resources.stop_order import reachable, stop_orders
 from pcsx.common.lean import dataclass
 from pcsx.services.catalog import LOCK_MANAGERS
-from pcsx.values import parse_bool, whole_number_of
+from pcsx.values import parse_bool, parse_duration_ms, whole_number_of
 
 DEFAULT_STOP_MS: Final = 20_000
 STOPPING_POLICIES: Final = frozenset((QuorumPolicy.STOP, QuorumPolicy.FENCE))
@@ -44,6 +44,8 @@ class StopRules:
     """(a, b): a stops before b."""
     in_maintenance: tuple[int, ...] = ()
     """Ids of the nodes in maintenance, which stop nothing."""
+    declared: tuple[tuple[str, int], ...] = ()
+    """Each primitive with a `stop_timeout`, which says for how many ms its stop may really last."""
 
     def stops_on(self, node: int) -> bool:
         """Return whether *node* stops everything if it loses quorum."""
@@ -74,6 +76,17 @@ def stop_rules_of(cib: Cib) -> StopRules:
         limits or (),
         before,
         _in_maintenance(cib),
+        _read_declared_stops(cib),
+    )
+
+
+@by_sections("resources")
+def _read_declared_stops(cib: Cib) -> tuple[tuple[str, int], ...]:
+    path = "instance_attributes/nvpair[@name='stop_timeout']"
+    return tuple(
+        (primitive.get("id", ""), parse_duration_ms(pair.get("value", "")) or 0)
+        for primitive in cib.tree.iterfind("configuration/resources//primitive")
+        for pair in primitive.iterfind(path)
     )
 
 
@@ -175,6 +188,7 @@ def worst_of(known: Iterable[StopRules]) -> StopRules:
         tuple(sorted(limits.items())),
         tuple(sorted({pair for rules in all_rules for pair in rules.before})),
         tuple(sorted({node for rules in all_rules for node in rules.in_maintenance})),
+        tuple(sorted({pair for rules in all_rules for pair in rules.declared})),
     )
 
 

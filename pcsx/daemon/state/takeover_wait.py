@@ -165,6 +165,11 @@ class Takeover:
             name: max(STOP_MS_MIN, OBSERVED_STOP_FACTOR * self._longest_stop_ms.get(name, 0))
             for name in sorted(names)
         }
+
+        # A program may use all of its `stop_timeout`, however quickly it has stopped so far.
+        for name, declared_ms in worst.declared:
+            if name in times:
+                times[name] = max(times[name], declared_ms + STOP_MS_MIN)
         return worst.chain_ms(times, parallel=PARALLEL_STOPS)
 
 

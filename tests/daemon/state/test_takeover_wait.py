@@ -6,12 +6,13 @@ from dataclasses import replace
 
 import pytest
 
-from pcsx.cib.resources.stop_time import StopRules
+from pcsx.cib.resources.stop_time import StopRules, stop_rules_of
 from pcsx.daemon.state.node_states import NodeHistory, NodeStatusTable
 from pcsx.daemon.state.records import OpRecord
 from pcsx.daemon.state.takeover_wait import Takeover, Wait, is_watchdog_usable
 from pcsx.daemon.state.watchdog_attribute import WatchdogAnnounced
 from pcsx.ring.transport.frames import Boot, ReachReason
+from tests.pe.small import cluster, primitive
 from tests.ring.world import config_of
 
 LIKELY = StopRules(True, "likely", (("a", 20_000), ("b", 40_000)), (("b", "a"),))
@@ -124,3 +125,14 @@ def test_stop_duration_of_a_deleted_resource_counts_while_a_node_still_has_it():
     assert takeover.stop_ms(2, node_state) == 6000
     takeover.forget_deleted({"a"}, [started("b")])
     assert takeover.stop_ms(2, node_state) == 1000
+
+
+def test_likely_waits_for_a_declared_stop_timeout():
+    slow = stop_rules_of(cluster(primitive("a", params="stop_timeout=30s")))
+    plain = stop_rules_of(cluster(primitive("a")))
+    running = started("a")
+
+    extra_ms = (
+        wait(slow, plain, node_state=running).wait_ms - wait(plain, node_state=running).wait_ms
+    )
+    assert 30_000 <= extra_ms < 31_000
