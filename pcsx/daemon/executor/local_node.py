@@ -494,7 +494,7 @@ class LocalNode:
 
         effects: list[LocalEffect] = []
         for id in ids:
-            effects += self._clean_history(id, keeps_deleted=keeps_deleted)
+            effects += self._clean_history(id, keeps_deleted=keeps_deleted, gives_up=refresh)
 
         # Fail counts can remain for resources that have no history.
         leftover = tuple(
@@ -511,11 +511,14 @@ class LocalNode:
         """Delete the failures of the stopped resource *id*, and its pause before a retry."""
         return [*self._change_attributes(self._start_failures_deletion(id)), *self.forget(id)]
 
-    def _clean_history(self, id: str, *, keeps_deleted: bool) -> list[LocalEffect]:
+    def _clean_history(
+        self, id: str, *, keeps_deleted: bool, gives_up: bool = False
+    ) -> list[LocalEffect]:
         """Delete the history of *id*, and report it as unprobed if `clean` requires that."""
         newest = self.history.newest(id)
-        # A cleanup after a failed stop ends all attempts to stop the resource.
-        is_given_up = newest is None or (newest.task == "stop" and failed(newest))
+        # Only a refresh ends the attempts to stop a resource. A cleanup would otherwise make the
+        # cluster forget a deleted one that is still running.
+        is_given_up = newest is None or (gives_up and newest.task == "stop" and failed(newest))
         # A connection cannot be left to itself. Nothing would close it, or drain its node.
         is_left_alone = keeps_deleted and (newest is None or newest.agent != CONNECTION)
         started = None if is_left_alone or is_given_up else self.executor.mark_unprobed(id)

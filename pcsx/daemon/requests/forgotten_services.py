@@ -63,8 +63,8 @@ def _list_forgotten(state: ClusterState, request: Cleanup) -> Iterator[tuple[str
             record = node.history.newest(id)
             if record is None or record.agent not in NAMING_AGENTS:
                 continue
-            if record.task == "stop" and failed(record):
-                continue  # a cleanup is the only way to confirm that it was stopped manually
+            if request.refresh and record.task == "stop" and failed(record):
+                continue  # a refresh is the only way to confirm that it was stopped manually
 
             has_fail_count = any(key.startswith(f"fail-count-{id}#") for key in node.attributes)
             if request.refresh or has_fail_count or node.history.has_failed(id):
