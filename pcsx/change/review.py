@@ -41,7 +41,7 @@ class ChangeRule(NamedTuple):
 VALIDITY: Final = (
     ChangeRule(structure.check_structure, Strictness.STRUCTURE),
     ChangeRule(structure.check_definitions, Strictness.UNLESS_IMPORTED),
-    ChangeRule(mistakes.check_mistakes),
+    ChangeRule(mistakes.check_mistakes, Strictness.UNLESS_IMPORTED_OR_FOREIGN),
 )
 """Whether the configuration makes sense. If it does not, no node is asked about it."""
 

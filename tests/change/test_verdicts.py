@@ -62,3 +62,9 @@ def test_every_rule_has_a_case(live, monkeypatch: pytest.MonkeyPatch):
         verdict_of(live, name, "commit")
         verdict_of(live, name, "undo")
     assert untried == set()
+
+
+def test_person_who_types_pcs_is_refused_an_outage(live, monkeypatch: pytest.MonkeyPatch):
+    assert VERDICTS["causes-outage"]["pcs"] == "W"
+    monkeypatch.setattr("os.isatty", lambda _: True)
+    assert verdict_of(live, "causes-outage", "pcs") == "R"

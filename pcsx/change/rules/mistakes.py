@@ -1,11 +1,13 @@
-"""Warnings about changes that are valid, but are almost always a mistake."""
+"""Findings about changes that are valid, but are almost always a mistake."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator
+from dataclasses import replace
 
 from pcsx.change.facts import PendingChange, active_instances
+from pcsx.change.intent import Origin
 from pcsx.change.rules.hazards import hazards
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.read import every_parameter, node_names
@@ -14,16 +16,25 @@ from pcsx.cib.nodes.remote import implied_nodes
 from pcsx.cib.properties.options import META
 from pcsx.cib.resources.health_checks import configured
 from pcsx.cib.resources.virtual_ips import virtual_ips
-from pcsx.errors import Finding, added_findings
+from pcsx.errors import Finding, Severity, added_findings
 from pcsx.text.listing import listed
 
 _DEFAULT_PORTS = {"http": {"80"}, "https": {"443"}}
+_REFUSED = ("hazard", "meta-unknown")
+"""The mistakes that need `--force`. Their harm shows only in the next failure."""
 
 
 def check_mistakes(change: PendingChange) -> Iterator[Finding]:
-    """Yield the warnings that *change* introduces."""
-    if mistakes := list(find_mistakes(change.new)):
-        yield from added_findings(find_mistakes(change.base), mistakes)
+    """Yield the mistakes that *change* introduces. Those that were already there refuse nothing."""
+    mistakes = list(find_mistakes(change.new))
+    if not mistakes:
+        return
+
+    for mistake in added_findings(find_mistakes(change.base), mistakes):
+        if mistake.code in _REFUSED and change.origin is not Origin.HISTORY:
+            yield replace(mistake, severity=Severity.ERROR, force=mistake.code)
+        else:
+            yield mistake
 
 
 def check_remote_addresses(change: PendingChange) -> Iterator[Finding]:

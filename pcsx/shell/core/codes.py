@@ -396,7 +396,7 @@ it must not release a lost node's locks until that node is fenced.
 fence-host: A fence device lists a host that is not a cluster node. Compare pcmk_host_list and \
 pcmk_host_map with the names in pcsx status.
 hazard: The setting is valid, but it would prevent fencing from working, cause a node to be \
-fenced, or stop a service. The cause is usually a typo. To revert the change, run pcsx undo.
+fenced, or stop a service. The cause is usually a typo.
 fence-action: The fence action must be reboot or off. If the device uses other names for them, set \
 pcmk_reboot_action and pcmk_off_action.
 level-exists: The level already has these devices.

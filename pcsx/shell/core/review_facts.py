@@ -41,7 +41,7 @@ def pending_change(
         origin,
         is_forced=run.force,
         is_import=run.is_import,
-        is_foreign=is_called("pcs", "crm") or run.is_read_only or is_agent(os.environ),
+        is_foreign=_is_foreign_script() or run.is_read_only or is_agent(os.environ),
         is_stale=bool(run.source.doubt),
         is_checked_by_leader=is_committed and origin is not Origin.TEXT,
         # The intermediate states of a working copy never take effect.
@@ -49,6 +49,11 @@ def pending_change(
         is_on_trial=bool(run.rollback_s or run.confirm_s),
         handled_codes=run.accepted,
     )
+
+
+def _is_foreign_script() -> bool:
+    """Return whether a program is calling pcs or crm. Unlike a person, it cannot add `--force`."""
+    return is_called("pcs", "crm") and not (os.isatty(0) and os.isatty(1))
 
 
 def ask_nodes(
