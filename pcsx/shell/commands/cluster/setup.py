@@ -30,7 +30,8 @@ OPTIONS: Final = {
     "keep": "Do not roll back the nodes if setup fails.",
     "fencing=METHOD": (
         "How a lost node is fenced: watchdog, softdog (a software watchdog where there is no "
-        "other) or none. Omit it if you will create fence devices."
+        "other), devices (only those that you create) or none. The default is watchdog if there "
+        "are three or more nodes and each has one, and otherwise devices."
     ),
     "cloud=PROVIDER": (
         "Fence nodes and move addresses through this provider's API: hetzner (experimental)."
@@ -113,6 +114,7 @@ def _create_cluster(run: Run, wanted: corosync_conf.Setup) -> None:
     from pcsx.client import Client
     from pcsx.protocol import PROFILES, QuorumUpdate, SetupNode
     from pcsx.services.hetzner.commands import membership as hetzner
+    from pcsx.shell.base.called import is_called
     from pcsx.shell.commands.cluster import setup_fencing
     from pcsx.shell.commands.cluster.members import enable
     from pcsx.shell.commands.cluster.repeated_setup import is_set_up
@@ -160,6 +162,8 @@ def _create_cluster(run: Run, wanted: corosync_conf.Setup) -> None:
         hetzner.finish_setup(run, credentials)
     if run.option("fencing"):
         setup_fencing.apply_fencing(run)
+    elif is_new and not is_called("pcs", "crm") and not run.flag("dry-run"):
+        setup_fencing.enable_default_fencing(run)
     if is_new and not run.as_json:
         setup_fencing.print_choices(run)
 

@@ -20,6 +20,7 @@ from pcsx.shell.core.run import Run
 _SEARCHES: Final = {
     "watchdog": WatchdogSearch.HARDWARE,
     "softdog": WatchdogSearch.SOFTDOG,
+    "devices": WatchdogSearch.NONE,
     "none": WatchdogSearch.NONE,
 }
 
@@ -28,7 +29,7 @@ def requested_search(run: Run) -> WatchdogSearch:
     """Return the watchdogs that `--fencing` asks for."""
     method = run.option("fencing") or "none"
     if method not in _SEARCHES:
-        raise wrong_words(f"--fencing must be watchdog, softdog or none, not '{method}'")
+        raise wrong_words(f"--fencing must be watchdog, softdog, devices or none, not '{method}'")
     return _SEARCHES[method]
 
 
@@ -52,8 +53,31 @@ def apply_fencing(run: Run) -> None:
     current = current_method(run)
     if search := requested_search(run):
         enable_watchdog_fencing(run, search)
-    elif current != "none" and run.acts("turn fencing off"):
+    elif run.option("fencing") == "none" and current != "none" and run.acts("turn fencing off"):
         disable_fencing(run)
+
+
+def enable_default_fencing(run: Run) -> None:
+    """Use the watchdogs of a new cluster, if it has three or more nodes and each has one.
+
+    A BMC loses power with its server, so without them that failure would never be recovered.
+    """
+    from pcsx.shell.procedures.watchdogs import enable_watchdog_fencing, read_hardware
+
+    try:
+        nodes = run.source.call(GetStatus())["nodes"]
+        machines = read_hardware(run, nodes).values()
+        # A watchdog in pcsx.toml has no driver here. Its administrator decides what it is for.
+        found = [machine for machine in machines if machine.get("driver")]
+        if len(found) == len(nodes) >= 3 and _can_arm(found, WatchdogSearch.HARDWARE):
+            enable_watchdog_fencing(run, WatchdogSearch.HARDWARE)
+    except PcsxError as error:  # the setup has succeeded, and did not ask for this
+        run.warn(f"watchdog fencing could not be enabled ({error})", code="watchdog-missing")
+    run.mark_changed()
+
+
+def _can_arm(machines: Collection[FencingHardware], search: WatchdogSearch) -> bool:
+    return not any(any(check_watchdog("", machine, search)) for machine in machines)
 
 
 def print_choices(run: Run) -> None:
@@ -62,7 +86,7 @@ def print_choices(run: Run) -> None:
 
     with suppress(PcsxError):  # the setup has succeeded, with or without this advice
         nodes = run.source.call(GetStatus())["nodes"]
-        has_fencing = run.option("fencing") or run.option("cloud")
+        has_fencing = current_method(run) or run.option("cloud")
         if not has_fencing:
             choices = dict(list_choices(read_hardware(run, nodes).values()))
             run.note("No service will start until you choose how a lost node is fenced:")
@@ -80,10 +104,6 @@ def print_choices(run: Run) -> None:
 
 def list_choices(machines: Collection[FencingHardware]) -> Iterator[tuple[str, str]]:
     """Yield the command and the purpose of each way to fence that fits all *machines*."""
-
-    def can_arm(search: WatchdogSearch) -> bool:
-        return not any(any(check_watchdog("", machine, search)) for machine in machines)
-
     if all(machine.get("has_bmc") for machine in machines):
         yield "pcsx stonith describe fence_pcsx_ipmi", "with each node's BMC"
     elif all(machine.get("is_virtual") for machine in machines):
@@ -91,8 +111,8 @@ def list_choices(machines: Collection[FencingHardware]) -> Iterator[tuple[str, s
     else:
         yield "pcsx stonith list", "with a fence device, such as a switched PDU"
     condition = ", after you add a witness" if len(machines) == 2 else ""
-    if can_arm(WatchdogSearch.HARDWARE):
+    if _can_arm(machines, WatchdogSearch.HARDWARE):
         yield ENABLE_COMMAND, f"with each node's watchdog{condition}"
-    elif can_arm(WatchdogSearch.SOFTDOG):
+    elif _can_arm(machines, WatchdogSearch.SOFTDOG):
         yield f"{ENABLE_COMMAND} --softdog", f"with a less reliable software watchdog{condition}"
     yield "pcsx property set stonith-enabled=false", "not at all, so a service can run twice"
