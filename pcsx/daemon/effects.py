@@ -293,6 +293,8 @@ class DiscardClusterState:
     cluster: str
     keeps_copy: bool = False
     """Whether to move the state aside instead, because the node is rejoining the same cluster."""
+    is_removed: bool = False
+    """Whether the cluster goes on without this node, which then loses its bootstrap key too."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -523,7 +523,7 @@ class LifeCycle:
             return effects + self._restart(verdict, member)
 
         if self.life.phase in ARCHIVING:
-            effects += self._discard_state()
+            effects += self._discard_state(is_removed=verdict == "REMOVED")
         else:
             effects += self._stay_stopped(verdict, member)
 
@@ -606,7 +606,7 @@ class LifeCycle:
         boot = max([member.boot.counter, *ended_boots])
         return [DistrustLog(self.owners.number(on_distrusted), self.cluster, boot + BOOTS_AHEAD)]
 
-    def _discard_state(self) -> list[Effect]:
+    def _discard_state(self, *, is_removed: bool = False) -> list[Effect]:
         """Erase the cluster's state, and wait to join a cluster again."""
         name = self.life.config.name if self.life.config is not None else ""
         self.announced = AnnouncedPeers()  # these peers must not be trusted in the next cluster
@@ -631,9 +631,15 @@ class LifeCycle:
                 ]
             return effects + self._exit_if_terminated()
 
+        # An online node loses its vote before it is removed. After any other destruction, such as
+        # the rollback of a setup, the next setup needs the bootstrap key.
+        nodes = self.life.config.nodes if self.life.config is not None else ()
+        is_retired = any(node.name == self.own.me.name and not node.votes for node in nodes)
+
+        ticket = self.owners.number(on_discarded)
         return [
             GuardUnits(frozenset(), lifted=frozenset()),
-            DiscardClusterState(self.owners.number(on_discarded), self.cluster),
+            DiscardClusterState(ticket, self.cluster, is_removed=is_removed or is_retired),
         ]
 
     def _answer_stops(self) -> list[Effect]:

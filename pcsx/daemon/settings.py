@@ -22,6 +22,8 @@ ALL_ADDRESSES: Final = ("", "0.0.0.0", "::")
 """The values of `address` that mean all addresses."""
 _STRIP_INVISIBLE: Final = str.maketrans("", "", UNSEEN)
 
+BOOTSTRAP_KEY = "/etc/pcsx/bootstrap.key"
+
 
 @dataclass(frozen=True, slots=True)
 class Settings:
@@ -36,7 +38,7 @@ class Settings:
     address: str = ""
     """The TCP address to listen on while waiting to join a cluster; empty: all addresses."""
     port: int = DEFAULT_PORT
-    bootstrap_key: str = "/etc/pcsx/bootstrap.key"
+    bootstrap_key: str = BOOTSTRAP_KEY
     watchdog: str = ""
     """The watchdog device; empty: none."""
     watchdog_timeout: int = 0

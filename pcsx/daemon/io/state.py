@@ -125,6 +125,10 @@ class StateDirectory:
         uuids = sorted(file.parent.name for file in self.path.glob(f"*/{_MEMBER}"))
         return uuids[0] if uuids else ""
 
+    def is_in_cluster(self) -> bool:
+        """Return whether this machine is a member or a remote node."""
+        return bool(self.cluster()) or (self.path / REMOTE).exists()
+
     def missing_member_files(self) -> list[Path]:
         """Return the missing `member.json` of each cluster whose log is stored here."""
         directories = (hard.parent for hard in sorted(self.path.glob("*/hard")))

@@ -31,7 +31,7 @@ from typing import Any, Final
 from pcsx.cib.state.status import Situation
 from pcsx.daemon import effects as out
 from pcsx.daemon import events
-from pcsx.daemon.io import faults, journal, late_address, remote, started, states
+from pcsx.daemon.io import faults, journal, key_expiry, late_address, remote, started, states
 from pcsx.daemon.io.carrier_watch import watch_addresses, watch_carriers
 from pcsx.daemon.io.children import Children, boottime_ms
 from pcsx.daemon.io.containers import PLACE, ContainerPipes
@@ -275,6 +275,7 @@ class World:
             async with asyncio.TaskGroup() as self._tasks:
                 if is_late:
                     self._spawn_task(late_address.listen_later(self._streams, host, port, log))
+                self._spawn_task(self._expire_bootstrap_key())
                 planning = self._spawn_task(self._planner.run())
                 await asyncio.sleep(0)
                 await self._watch_for_pacemaker(node)
@@ -700,6 +701,8 @@ class World:
                     await asyncio.to_thread(
                         self._state.discard_cluster, cluster, keeps_copy=keeps_copy
                     )
+                    if order.is_removed:
+                        await self._delete_bootstrap_key()
                 case out.DistrustLog(_, cluster, boot):
                     await self._close_disk()
                     await asyncio.to_thread(self._state.distrust_log, cluster, boot)
@@ -822,6 +825,18 @@ class World:
                 await asyncio.to_thread(self._state.write_fence_evidence, text)
             except OSError as error:
                 log("world", f"fence test results could not be stored: {error}", Priority.WARNING)
+
+    async def _expire_bootstrap_key(self) -> None:
+        """Delete an old bootstrap key from a member or a remote node."""
+        while True:
+            await asyncio.sleep(key_expiry.CHECK_S)
+            if await asyncio.to_thread(self._state.is_in_cluster):
+                await self._delete_bootstrap_key(key_expiry.LIFETIME_S)
+
+    async def _delete_bootstrap_key(self, age_min_s: float = 0) -> None:
+        path = self._settings.bootstrap_key
+        if await asyncio.to_thread(key_expiry.delete_bootstrap_key, path, age_min_s=age_min_s):
+            log("world", f"deleted {path}, which this node no longer needs", Priority.INFO)
 
     async def _read_key(self, ticket: int) -> None:
         key, problem = await asyncio.to_thread(read_bootstrap_key, self._settings.bootstrap_key)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from pcsx.daemon.effects import DiscardClusterState
 from pcsx.errors import Failed
 from pcsx.shell.commands.cluster import node_removal
 from tests.sim.commands.node_removal_support import add_check_that_fails_elsewhere
@@ -104,3 +105,21 @@ def test_active_node_of_two_is_removed_without_a_warning_about_standby(site):
     ran = site.run(REMOVE)
     assert ran.status == 0 and "standby" not in ran.err + site.configuration, ran.err
     assert site.cluster.active("web") == node_names(site) == site.others[1:]
+
+
+@pytest.mark.parametrize(
+    ("line", "is_removed"), [("cluster node remove n3", True), ("cluster destroy sim", False)]
+)
+def test_only_a_removed_node_loses_its_bootstrap_key(site, typed, monkeypatch, line, is_removed):
+    discards = []
+    perform = site.cluster._perform_one
+
+    def record(machine, effect) -> None:
+        if isinstance(effect, DiscardClusterState):
+            discards.append((machine.name, effect.is_removed))
+        perform(machine, effect)
+
+    monkeypatch.setattr(site.cluster, "_perform_one", record)
+    typed(site.cluster, 1 if is_removed else 3, f"{line} --force")
+    site.cluster.run(5000)
+    assert discards == [("n3", is_removed)]

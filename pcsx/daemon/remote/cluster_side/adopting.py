@@ -93,7 +93,7 @@ class Adoption:
 
     def _on_key_read(self, event: KeyRead, now: Now) -> list[Effect]:
         if event.key is None:
-            hint = "Copy /etc/pcsx/bootstrap.key from a cluster node to both machines."
+            hint = "Put the same 32-byte key in /etc/pcsx/bootstrap.key on both machines."
             return self._fail(
                 Failed(f"this node has no usable bootstrap key: {event.problem}", hint), now
             )

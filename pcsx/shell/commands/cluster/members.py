@@ -758,7 +758,7 @@ def _check_bootstrap_key() -> Iterator[Finding]:
             "machine that uses the same key and has not joined a cluster yet"
         )
         hint = (
-            "Unless you plan to add remote or guest nodes, run this on each node: rm "
+            "pcsx deletes it after a day. To delete it now, run this on each node: rm "
             f"{BOOTSTRAP_KEY}"
         )
         yield Finding.info("bootstrap-key-left", BOOTSTRAP_KEY, text, hint=hint)

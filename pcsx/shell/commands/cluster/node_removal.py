@@ -80,10 +80,8 @@ def remove(run: Run, words: list[str]) -> None:
     run.mark_changed()
     run.print(f"{name} was removed from the cluster. The cluster key is being rotated.")
     forget_server(run, name)
-    run.note(
-        "The removed node still has the bootstrap key and the passwords of fence devices and "
-        "services."
-    )
+    if not node["online"]:
+        run.note(f"{name} is offline, so it still has the passwords of fence devices and services.")
 
 
 def _retire(run: Run, client: Client, status: StatusReply, name: str) -> None:

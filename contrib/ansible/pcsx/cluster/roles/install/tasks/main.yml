@@ -116,6 +116,15 @@
           the file that `make onefile` builds, or run `make install` on the host first and leave
           pcsx_package empty.
 
+- name: Check whether the node is in a cluster
+  ansible.builtin.find:
+    paths: /var/lib/pcsx
+    patterns: [member.json, remote.json]
+    recurse: true
+    depth: 2
+  register: pcsx_install_membership
+
+# A node of a cluster needs no key, and would delete it again.
 - name: Copy the key
   ansible.builtin.copy:
     src: "{{ pcsx_key }}"
@@ -124,7 +133,7 @@
   # The diff would reveal the key.
   diff: false
   # In check mode, a new key was not created.
-  when: not ansible_check_mode or pcsx_key is file
+  when: (not ansible_check_mode or pcsx_key is file) and pcsx_install_membership.matched == 0
 
 - name: Set the node's name
   ansible.builtin.lineinfile:
