@@ -156,7 +156,7 @@ stonith create f2 fence_ipmilan ip=10.0.0.2 pcmk_host_map=node2:1 op monitor int
 stonith create f3 fence_apc nosuch=1
 stonith create f3 fence_apc ip=1.2.3.4 username=x nosuch=1 --force
 stonith create f4 fence_nosuch
-stonith create f4 fence_ipmilan ip=10.0.0.1 method=cycle
+stonith create f4 fence_ipmilan ip=10.0.0.1 method=cycle --force
 stonith create f5 fence_ipmilan ip=10.0.0.1 action=off
 stonith config f1 --output-format json
 stonith config nosuch
