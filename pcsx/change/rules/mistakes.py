@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from pcsx.change.facts import PendingChange, active_instances
-from pcsx.change.intent import Origin
+from pcsx.change.intent import Intent, Origin
 from pcsx.change.rules.hazards import hazards
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.read import every_parameter, node_names
@@ -30,8 +30,10 @@ def check_mistakes(change: PendingChange) -> Iterator[Finding]:
     if not mistakes:
         return
 
+    # An undo must bring back what was there, and a deletion may leave a rule without its node.
+    may_refuse = change.origin is not Origin.HISTORY and Intent.DELETES not in change.intent
     for mistake in added_findings(find_mistakes(change.base), mistakes):
-        if mistake.code in _REFUSED and change.origin is not Origin.HISTORY:
+        if mistake.code in _REFUSED and may_refuse:
             yield replace(mistake, severity=Severity.ERROR, force=mistake.code)
         else:
             yield mistake
