@@ -68,7 +68,7 @@ class ReadinessEvents(MemberPart):
         self._verdict: tuple[ReadinessFacts, Readiness] | None = None
         """The last inputs and their verdict. An idle cluster has the same at each check."""
         self._known_faults: set[_Fault] | None = None
-        """The faults that the recorded losses cover. None if another leader may have seen more."""
+        """The faults that the recorded losses cover. None until this node has seen one."""
 
     @property
     def deadline_ms(self) -> int | None:
@@ -140,9 +140,11 @@ class ReadinessEvents(MemberPart):
             self._adopt_faults()
             return []
 
-        assert self._verdict is not None
-        earlier = self._known_faults if task is EventTask.READINESS_LOST else None
-        self._known_faults = (earlier or set()) | _list_faults(self._verdict[1])
+        if task is EventTask.READINESS_LOST and self._verdict is not None:
+            self._known_faults = (self._known_faults or set()) | _list_faults(self._verdict[1])
+        else:
+            self._known_faults = None
+
         self._last_task = None
         return self._history_writer.record(task, reason, "", now)
 

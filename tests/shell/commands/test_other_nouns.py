@@ -88,7 +88,7 @@ def test_booth_s_files_hold_what_was_said_and_refuse_what_cannot_be(
     )
     assert conf.read_text() == (
         f"authfile = {key}\nsite = 192.0.2.1\nsite = 192.0.2.2\narbitrator = 192.0.2.3\n"
-        'ticket = "T1"\n  expire = 100\n  timeout = 5\n'
+        'ticket = "T1"\n  expire = 100\n  timeout = 5\n  acquire-after = 120\n'
     )
     assert (booth("ticket remove T9"), booth("ticket remove T1")) == (1, 0)
     assert "T1" not in conf.read_text()
