@@ -65,6 +65,16 @@ def invalid_value(name: str, text: str, hint: str = "") -> Refused:
     return Refused([Finding.error("recipe-value", name, text, hint=hint)])
 
 
+def choose_protection(values: Values, name: str, default: str) -> str:
+    """Return the value *name*, which is *default* or `none`; raise `Refused` for any other.
+
+    A service that `is_update` keeps its setting, so the result is empty if the value is omitted.
+    """
+    if values[name] not in ("", default, "none"):
+        raise invalid_value(name, f"{name} must be {default} or none")
+    return values[name] or ("" if values.get("is_update") else default)
+
+
 def substitute(text: str, values: Values) -> str:
     """Return *text* with the *values* in place of their names."""
     return re.sub(r"\$\{?(\w+)\}?", lambda variable: values[variable[1]], text)

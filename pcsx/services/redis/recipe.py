@@ -17,7 +17,14 @@ from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
 from pcsx.services.recipes.part import DatabasePart, Gathered
 from pcsx.services.recipes.recipe import Recipe
-from pcsx.services.recipes.template import Values, filled, invalid_value, nodes_in, service_values
+from pcsx.services.recipes.template import (
+    Values,
+    choose_protection,
+    filled,
+    invalid_value,
+    nodes_in,
+    service_values,
+)
 from pcsx.services.redis import readiness
 from pcsx.services.virtual_ip.parts import (
     ADDRESS_VALUES,
@@ -34,10 +41,12 @@ _VALUES: Final = f"""ip=: the virtual IPs of the primary, separated by commas
     program=/usr/bin/redis-server: the server binary; detected automatically if possible
     port=6379: the port; read from the configuration if it is set there
     user=redis: the account that runs the server; valkey if Valkey is detected
+    persistence=: none, to leave appendonly as it is in the configuration file
     agent=: pcsx, or heartbeat for the stock agent (default: pcsx, or that of an earlier run)"""
 
 _SERVER: Final = """
 primitive ${id}-server ocf:pcsx:redis params config=$config bin=$program port=$port user=$user \\
+?persistence  persistence=$persistence \\
   meta migration-threshold=3 failure-timeout=1min \\
   op start timeout=120s op stop timeout=120s op promote timeout=120s op demote timeout=120s \\
   op notify timeout=90s op monitor interval=2s role=Promoted timeout=60s \\
@@ -73,9 +82,7 @@ def _is_adopted(values: Values, node: MachineFacts) -> bool:
 
 
 def _data_needs(values: Values, node: MachineFacts, settings: Values) -> Iterator[Unmet]:
-    """Yield an error if starting would lose the node's data, and a warning if a power failure
-    would.
-    """
+    """Yield an error if starting, or a power failure, would lose the node's data."""
     dump = _data_file_path(settings, "dbfilename", "dump.rdb")
     aof_paths = (
         _data_file_path(settings, "appenddirname", "appendonlydir"),
@@ -91,11 +98,12 @@ def _data_needs(values: Values, node: MachineFacts, settings: Values) -> Iterato
     # reports such files.
     has_dump = has_dump and not (values.get("adopted") or values.get("is_update"))
     if settings.get("appendonly") != "yes":
-        text = (
-            "appendonly is off, so a cluster-wide power failure loses all writes since the last "
-            "snapshot"
-        )
-        yield Unmet(text, is_risk=True)
+        # The bundled agent turns it on, and converts the snapshot.
+        if values["agent"] == "heartbeat" and values["persistence"] != "none":
+            yield Unmet(
+                "appendonly is off, so a cluster-wide power failure would lose all writes since "
+                "the last snapshot. Turn it on, or specify persistence=none"
+            )
     elif has_dump and not has_aof:
         yield Unmet(
             f"Redis would start empty, because it does not read {dump} when appendonly is on. "
@@ -113,6 +121,10 @@ def _data_needs(values: Values, node: MachineFacts, settings: Values) -> Iterato
 
 def _data_file_path(settings: Values, name: str, default: str) -> str:
     return posixpath.join(settings.get("dir", "/var/lib/redis"), settings.get(name, default))
+
+
+def _choose_protections(values: Values) -> dict[str, str]:
+    return {"persistence": choose_protection(values, "persistence", "aof")}
 
 
 class _Servers(DatabasePart):
@@ -161,9 +173,8 @@ class _Servers(DatabasePart):
     def inspection_parameters(self, values: Values, given: Values) -> Values:
         if values["agent"] == "heartbeat":
             return {}
-        return {"bin": values["program"]} | {
-            name: values[name] for name in ("config", "port", "user")
-        }
+        parameters = {name: values[name] for name in ("config", "port", "user")}
+        return parameters | {"bin": values["program"]} | _choose_protections(values)
 
     def derive(self, values: Values) -> Values:
         if values["agent"] not in ("", "pcsx", "heartbeat"):
@@ -174,7 +185,7 @@ class _Servers(DatabasePart):
 
         login = f"sed -n s/^[[:blank:]]*requirepass/auth/p {values['config']}"
         states = "-e link_status:up -e sync_in_progress:1 -e master_host:no-such-master"
-        return {
+        return _choose_protections(values) | {
             "client": _CLIENT,
             "link_check": f"({login}; echo info replication) | {_CLIENT} | grep -q {states} "
             "|| ! echo the replica is not connected to its primary",

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from pcsx.errors import Refused
 from pcsx.readiness.machine import agents
 from pcsx.readiness.start_checks import StartCheck
 from pcsx.services.recipes.catalog import RECIPES
@@ -73,7 +74,6 @@ def test_ready_nodes_pass(recipe: str, n1: dict, given: dict):
         ("redis", {CONFIG: SETTINGS.replace("s3cret", "s3cret2")}, "n1, another on n2 and n3"),
         ("redis", {CONFIG: SETTINGS.replace("s3cret", "PASSWORD")}, "choose your own"),
         ("redis", {CONFIG: f"{SETTINGS}port 7000"}, "the nodes differ in port"),
-        ("redis", {CONFIG: f"{SETTINGS}appendonly no"}, "a cluster-wide power failure loses"),
         ("redis", {DUMP: "x" * 200}, "Redis would start empty"),
         ("redis", {DUMP: "x" * 200}, "may be overwritten when this node syncs with the initial"),
     ],
@@ -121,6 +121,32 @@ def redis_needs(files: dict, **values: str) -> str:
 
 def test_stopped_replica_is_not_proposed_in_place_of_a_running_primary():
     assert not redis_needs({DUMP: "x" * 200}, adopted="n2")
+
+
+def test_stock_agent_without_aof_needs_an_explicit_choice():
+    files = {CONFIG: f"{SETTINGS}appendonly no"}
+    assert "persistence=none" in redis_needs(files, agent="heartbeat")
+    assert not redis_needs(files, agent="heartbeat", persistence="none")
+    assert not redis_needs(files)
+
+
+@pytest.mark.parametrize(
+    ("name", "setting"),
+    [("redis", "persistence=aof")],
+)
+def test_new_service_is_protected_and_existing_one_keeps_its_setting(name: str, setting: str):
+    def render(given: dict[str, str], **gathered: str) -> str:
+        recipe = RECIPES[name]
+        values = recipe.with_defaults({"id": "db", "ip": "192.0.2.9", "nodes": "a,b"} | given)
+        return recipe.render(recipe.template_variables(values | gathered)).replace('"', "")
+
+    key, _, value = setting.partition("=")
+    assert setting in render({})
+    assert f"{key}=" not in render({}, is_update="true")
+    assert setting in render({key: value}, is_update="true")
+    assert f"{key}=none" in render({key: "none"})
+    with pytest.raises(Refused, match=f"{key} must be {value} or none"):
+        render({key: "off"})
 
 
 def test_stock_agent_gets_no_added_node_with_data():

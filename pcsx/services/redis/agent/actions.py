@@ -37,18 +37,27 @@ from .history import (
     forget_note,
     is_claimed,
     must_load_aof,
+    note_snapshot,
 )
+from .isolation import IsolationWatcher
 from .ownership import is_independent
 from .process import NOBODY, YES_NO, ServerProcess, wait
 from .snapshot import save_snapshot, saves_at_shutdown
 from .users import compare_users, describe_users
 
-_ACTIONS: Final = ("validate-all", "start", "stop", "monitor", "promote", "demote", "notify")
+_ACTIONS: Final = {
+    "validate-all": "validate",
+    "reload-agent": "validate",  # the monitors apply the new parameters
+    **{name: name for name in ("start", "stop", "monitor", "promote", "demote", "notify")},
+}
+"""The method of `RedisAgent` for each action."""
 _HANG_S: Final = 30
 """A server that neither responds nor uses the CPU for this long has failed."""
 _ACKNOWLEDGE_S: Final = 3
 """A replica reports its offset every second."""
 _UNIT_CHECK_S: Final = 60
+_MONITOR_DELAY_S: Final = 10
+"""A monitor that is later than this is taken to have been cancelled."""
 _PRIMARY_SCORE: Final = 1000
 
 
@@ -70,6 +79,7 @@ class RedisAgent:
         self.history = CopyHistory(self.cluster.recall())
         self.server = ServerProcess(self.history.process)
         self.client = LocalClient(self.server.settings, self.server.port)
+        self.watcher = IsolationWatcher(self.cluster.state_prefix)
         self.is_running = self.server.is_running()
         self.info: Info = {}
         """What the server has last reported."""
@@ -110,6 +120,8 @@ class RedisAgent:
         is_single = get_parameter("CRM_meta_promoted_max", "1") == "1"
         if get_parameter("CRM_meta_clone_max") and not (is_notified and is_single):
             raise ActionFailed("the clone needs promoted-max=1 and notify=true", ocf.NOT_CONFIGURED)
+        if get_parameter("persistence", "none") not in ("aof", "none"):
+            raise ActionFailed("persistence must be aof or none", ocf.NOT_CONFIGURED)
         self.server.check_installed()
         return ocf.OK
 
@@ -117,6 +129,7 @@ class RedisAgent:
         """Start a replica. Loading and synchronizing may take hours, so it does not wait."""
         self.validate()
         if not self.is_running:
+            self._require_aof()
             is_aof = must_load_aof(self.server)
             if self.server.uses_aof and not is_aof:
                 is_aof = convert_snapshot(self.server, self.timeout_s / 3)
@@ -203,7 +216,9 @@ class RedisAgent:
                 score = 1  # a failover prefers any other replica that has the same data
 
             if not is_probe:
-                health = health.plus(self._prevent_other_starts())
+                health = health.plus(self._prevent_other_starts(), self._describe_persistence())
+            if is_primary and _is_recurring():
+                health = health.plus(self._guard_writes())
 
             self.history.write_note(self.server, self.info)
             self.cluster.report(score, health)
@@ -239,12 +254,44 @@ class RedisAgent:
         )
         return health.plus(warning(text))
 
+    def _guard_writes(self) -> AgentHealth:
+        """Keep the process running that pauses writes if this primary is cut off."""
+        if self.client.is_allowed("CLIENT", "PAUSE", "never") is False:
+            return warning("would lose writes if it were cut off, because CLIENT PAUSE is disabled")
+
+        def watch() -> None:
+            client = LocalClient(self.server.settings, self.server.port)
+            self.watcher.watch(
+                client, self.server.port, lambda: self.cluster.confirm_primary(self.node)
+            )
+
+        interval_s = int(get_parameter("CRM_meta_interval")) / 1000
+        self.watcher.renew(interval_s + _MONITOR_DELAY_S, watch)
+        return AgentHealth()
+
+    def _require_aof(self) -> bool:
+        """Turn the AOF on in the file if the resource calls for it; return whether it was off."""
+        if get_parameter("persistence") != "aof" or self.server.uses_aof or self.phase:
+            return False
+
+        is_aof_current = self.info.get("aof_enabled") == "1"
+        return (is_aof_current or note_snapshot(self.server)) and self.server.enable_aof()
+
+    def _describe_persistence(self) -> AgentHealth:
+        if get_parameter("persistence") != "aof" or self.server.uses_aof or self.phase:
+            return AgentHealth()
+        return warning(f"cannot add `appendonly yes` to {self.server.config}")
+
     def _lacks_aof(self) -> bool:
         return self.server.uses_aof and self.info["aof_enabled"] == self.info["loading"] == "0"
 
     def _keep_data_on_disk(self) -> None:
         """Apply the file's `appendonly`. If only a restart can, save snapshots until then."""
         history = self.history
+        if self._require_aof():
+            history.must_convert = True
+            self.cluster.remember(history.text())
+
         with contextlib.suppress(Rejected):  # the health reports what INFO shows
             if history.must_convert and self.info["loading"] == "0":
                 self.client.call("CONFIG", "SET", "appendonly", YES_NO[self.server.uses_aof])
@@ -307,6 +354,11 @@ class RedisAgent:
             self._publish(self.history.copy)
             self._store_record(record, term)
             self.cluster.clear_choice()  # it would decide the next failover too
+
+        # A test write would wait, and so delay the demotion.
+        if self.watcher.is_pausing():
+            health = critical("has paused writes, because it cannot reach its replicas")
+            return _PRIMARY_SCORE, health.with_replica({"serves": False, "is_current": True})
         return _PRIMARY_SCORE, describe_server(self.info, self.client)
 
     def _is_manual_successor(self) -> bool:
@@ -656,7 +708,7 @@ def _perform(action: str) -> int:
         if code is not None:
             return code
 
-        return int(getattr(agent, action.removesuffix("-all"))())
+        return int(getattr(agent, _ACTIONS[action])())
     except (ActionFailed, OSError) as error:
         print_exit_reason(error)
         return error.code if isinstance(error, ActionFailed) else ocf.FAILED

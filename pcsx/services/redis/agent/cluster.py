@@ -11,6 +11,7 @@ from typing import Final
 from pcsx.common.health import OFFSET_PREFIX, AgentHealth, format_offset
 from pcsx.services.ocf.call import ActionFailed, as_caller
 from pcsx.services.ocf.files import read, write
+from pcsx.services.ocf.records import StoredRecord
 from pcsx.services.ocf.tools import call_tool, publish_attribute, publish_health, publish_score
 
 from .client import Info
@@ -28,7 +29,8 @@ class SharedState:
         self.choice = f"{self._resource}_REPL_INFO"
         """The property by which an administrator chooses a node, or the stock agent its primary."""
         directory = os.environ.get("PCSX_RUN_DIR") or os.environ.get("HA_RSCTMP", "/run")
-        self._file = f"{directory}/agents/redis-{self._resource}.history"
+        self.state_prefix = f"{directory}/agents/redis-{self._resource}"
+        self._file = f"{self.state_prefix}.history"
 
     def recall(self) -> str:
         """Return what an earlier call has remembered since the machine booted."""
@@ -58,6 +60,23 @@ class SharedState:
         durable = ",".join(sorted(record.durable))
         update = f"--update=term={record.term} primary={record.primary} durable={durable}"
         self._property(f"{self._resource}-data-status", "--set-name=redis_replication", update)
+
+    def confirm_primary(self, node: str) -> bool:
+        """Return whether no other node can replace *node* now. Raise `ActionFailed` without quorum.
+
+        Only a commit proves that, because the daemon notices a loss of quorum seconds later.
+        """
+        # The administrator has chosen to keep serving in a minority.
+        if self._property("no-quorum-policy", "--query", "--quiet") == "ignore":
+            return True
+
+        stored = StoredRecord("redis_replication", f"{self._resource}-data-status")
+        old = stored.read()
+        if f" primary={node} " not in old:
+            return False
+
+        record = old.partition(" confirmed=")[0]
+        return stored.replace(old, f"{record} confirmed={os.urandom(4).hex()}")
 
     def clear_choice(self) -> None:
         """Withdraw the choice. The property stays, or `pcsx property set` would not accept it."""

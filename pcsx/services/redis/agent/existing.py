@@ -14,6 +14,7 @@ import tempfile
 from collections.abc import Iterator, Mapping
 from typing import Final
 
+from pcsx.services.ocf.call import get_parameter
 from pcsx.services.ocf.handover import ExistingServer, no_server
 from pcsx.services.ocf.server_unit import describe_start_at_boot
 from pcsx.services.redis.config import renamed_commands, value_of
@@ -150,6 +151,8 @@ def _check_adoption(
 
     _check_sentinel(client, report)
     _check_other_starts(server, report)
+    if get_parameter("persistence") == "aof" and not server.uses_aof:
+        report["changes"].append("appendonly: yes, unless you specify persistence=none")
     if info["role"] != "master":
         report["changes"].append("replicaof: set by the cluster")
 
@@ -190,10 +193,7 @@ def _find_unsupported(info: Info, client: LocalClient) -> Iterator[str]:
     version = tuple(map(int, re.findall(r"\d+", info["redis_version"])))
     if version < _VERSION_MIN:
         yield f"Redis {info['redis_version']} is not supported; 6.2 or later is required"
-    commands = [("REPLICAOF", "nobody", "nowhere")]
-    if version < (7,):
-        commands.append(("CLIENT", "PAUSE", "never"))
-    for command in commands:
+    for command in (("REPLICAOF", "nobody", "nowhere"), ("CLIENT", "PAUSE", "never")):
         if not client.is_allowed(*command):
             yield f"the agent needs the command {command[0]}, which is disabled or forbidden"
     for name in sorted(renamed_commands(client.settings).keys() & {"PSYNC", "REPLCONF", "AUTH"}):

@@ -14,7 +14,7 @@ import re
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from pcsx.services.ocf.files import read
+from pcsx.services.ocf.files import read, sync
 
 from .client import Info
 from .election import DataCopy
@@ -182,6 +182,20 @@ def must_load_aof(server: ServerProcess) -> bool:
     if was_using_aof and _has_files(server, is_aof=True):
         return True
     return server.uses_aof and not _has_files(server, is_aof=False)
+
+
+def note_snapshot(server: ServerProcess) -> bool:
+    """Note that the data is in a snapshot, unless there is a note; return whether that worked.
+
+    Once the file has `appendonly yes`, a start would otherwise load any abandoned AOF.
+    """
+    try:
+        if not (old := _read_note(server)).run_id:
+            _store_note(server, _Note(run_id="snapshot"), old)
+            sync(_note_path(server), server.data)
+    except OSError:
+        return False
+    return True
 
 
 def convert_snapshot(server: ServerProcess, seconds: float) -> bool:

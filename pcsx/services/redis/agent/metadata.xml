@@ -26,6 +26,12 @@ configuration file. To configure it, run `pcsx recipe run redis`.</longdesc>
 <shortdesc lang="en">Account</shortdesc>
 <content type="string" default="redis"/>
 </parameter>
+<parameter name="persistence" reloadable="1">
+<longdesc lang="en">aof turns on the append-only file, by adding a line to the configuration file. none
+leaves that file's settings as they are. The recipe sets aof.</longdesc>
+<shortdesc lang="en">Persistence</shortdesc>
+<content type="string" default="none"/>
+</parameter>
 </parameters>
 <actions>
 <action name="start" timeout="120s"/>
@@ -35,6 +41,7 @@ configuration file. To configure it, run `pcsx recipe run redis`.</longdesc>
 <action name="notify" timeout="90s"/>
 <action name="monitor" role="Promoted" timeout="60s" interval="2s" depth="0"/>
 <action name="monitor" role="Unpromoted" timeout="60s" interval="3s" depth="0"/>
+<action name="reload-agent" timeout="20s"/>
 <action name="validate-all" timeout="20s"/>
 <action name="meta-data" timeout="5s"/>
 </actions>

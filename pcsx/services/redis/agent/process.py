@@ -76,7 +76,6 @@ class ServerProcess:
             os.setresuid(self._account.pw_uid, self._account.pw_uid, 0)
 
         self.settings = read_settings(self.config)
-        self.uses_aof = value_of(self.settings, "appendonly").lower() == "yes"
         self.data = os.path.realpath(os.path.join("/var/lib/redis", value_of(self.settings, "dir")))
         self.snapshot = self._data_file("dbfilename", "dump.rdb")
         self.aof = self._data_file("appendfilename", "appendonly.aof")
@@ -86,6 +85,11 @@ class ServerProcess:
 
     def _data_file(self, setting: str, default: str) -> str:
         return f"{self.data}/{value_of(self.settings, setting, default)}"
+
+    @property
+    def uses_aof(self) -> bool:
+        """Whether its file has `appendonly yes`."""
+        return value_of(self.settings, "appendonly").lower() == "yes"
 
     @property
     def is_guarded(self) -> bool:
@@ -172,6 +176,19 @@ class ServerProcess:
         except OSError:
             return "replicaof" in self.settings
         return True
+
+    def enable_aof(self) -> bool:
+        """Add `appendonly yes` to the file, and return whether that worked.
+
+        It is not in the guard's file, since a released server would then load an old snapshot.
+        """
+        with contextlib.suppress(OSError), open(self.config, "a") as file:
+            file.write("\nappendonly yes\n")
+            file.flush()
+            os.fsync(file.fileno())
+
+        self.settings = read_settings(self.config)
+        return self.uses_aof
 
     def can_guard(self) -> bool:
         """Return whether `guard_other_starts` could write its files. This changes nothing."""

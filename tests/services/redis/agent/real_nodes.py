@@ -41,6 +41,7 @@ case $* in *--all*)
 esac
 for word; do
     case $word in
+    --expect=*) [ ! -e "$folder/no-quorum" ] || exit 102 ;;
     --update=*) printf '%s\\n' "${word#*=}" >"$folder/$name@$node" ;;
     --delete) rm -f "$folder/$name@$node" ;;
     --query) cat "$folder/$name@$node" 2>/dev/null || exit 105 ;;
@@ -62,11 +63,14 @@ class RedisNode:
         self.port = str(port)
         self.data, self.config, self.run = (place / f"{name}.{x}" for x in ("data", "conf", "run"))
         self.password = PASSWORD
+        self.parameters: dict[str, str] = {}
+        """Further parameters of the resource."""
         self._by_hand: list[subprocess.Popen[bytes]] = []
         self.data.mkdir()
         self.configure(
             f"bind {name}",
             f"port {port}",
+            f"replica-announce-ip {name}",
             f"dir {self.data}",
             "appendonly yes",
             "appendfsync no",
@@ -111,6 +115,7 @@ class RedisNode:
             "port": self.port,
             "user": pwd.getpwuid(os.getuid()).pw_name,
             "primary": meta.pop("primary", ""),
+            **self.parameters,
         } | {f"CRM_meta_{name}": value for name, value in meta.items()}
         environment = {
             "OCF_RESOURCE_INSTANCE": "db",

@@ -698,3 +698,39 @@ def test_server_that_is_not_the_clusters_fails_the_kill(nodes: Nodes):
     nodes[0].start_by_hand()
     assert nodes[0].kill().returncode == 1
     assert nodes[0].pids()
+
+
+@pytest.mark.gate
+@pytest.mark.parametrize("is_running", [False, True])
+def test_persistence_turns_the_aof_on_and_survives_a_crash(nodes: Nodes, is_running: bool):
+    node = nodes[0]
+    node.configure(*SNAPSHOTS)
+    bring_up([node])
+    node.parameters["persistence"] = "aof"
+    if is_running:
+        node.must("reload-agent", "monitor")
+    else:
+        restart_alone(node)
+    settle([node], 100)
+    assert not node.health().severity
+
+    node.add(101, 150)
+    node.crash()
+    node.start_by_hand()
+    assert node.count() == 150
+
+
+@pytest.mark.gate
+def test_persistence_does_not_bring_back_an_abandoned_aof(nodes: Nodes):
+    node = nodes[0]
+    node.start_by_hand()
+    node.add(1, 10)
+    node.ask("CONFIG", "SET", "appendonly", "no")
+    node.add(11, 20)
+    node.ask("SAVE")
+    node.crash()
+
+    node.configure(*SNAPSHOTS)
+    node.parameters["persistence"] = "aof"
+    node.must("start")
+    assert (node.count(), node.info("aof_enabled")) == (20, "1")
