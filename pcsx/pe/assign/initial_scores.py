@@ -35,6 +35,7 @@ from pcsx.pe.reasons import Why
 from pcsx.pe.recovery.fence_limits import ban_kept_off
 from pcsx.pe.scores import INFINITY, NEVER, add_node_score, add_to, ban
 from pcsx.pe.transition import MOVES
+from pcsx.services.catalog import VOLUME_AGENTS
 
 _FAIL_COUNT_PREFIX: Final = "fail-count-"
 
@@ -117,11 +118,29 @@ def _remember_for_promotion(location: Location, rsc: Resource) -> None:
 
 def _apply_locks(work: WorkingSet) -> None:
     """Ban resources from all nodes except the one that was shut down while they ran there."""
+    exempt = _find_volume_users(work)
     for top in work.resources:
+        if top in exempt:
+            continue
+
         lockable = (top, *top.children) if isinstance(top, ResourceGroup) else (top,)
         for rsc in lockable:
             if isinstance(rsc, Primitive) and not rsc.is_fence_device and not rsc.is_connection:
                 _apply_lock(work, rsc)
+
+
+def _find_volume_users(work: WorkingSet) -> set[Resource]:
+    """Return the top-level resources that must run with a volume, directly or not.
+
+    The volume's copy may be rebuilt elsewhere, and a lock would then keep them stopped for good.
+    """
+    users = {
+        top for top in work.resources if any(rsc.agent in VOLUME_AGENTS for rsc in top.primitives())
+    }
+    mandatory = [colocation for colocation in work.colocations if colocation.score >= INFINITY]
+    while added := {tie.dependent.top for tie in mandatory if tie.primary.top in users} - users:
+        users |= added
+    return users
 
 
 def _apply_lock(work: WorkingSet, rsc: Primitive) -> None:
