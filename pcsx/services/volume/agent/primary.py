@@ -12,6 +12,7 @@ from pcsx.services.volume.decisions import DiskState, NodeView
 from pcsx.services.volume.record import VolumeCopy, VolumeRecord
 
 from . import mounts
+from .flushing import keep_flushing
 from .health import PrimaryFacts, describe_primary
 from .instance import VolumeInstance
 from .promotion import create_token
@@ -30,7 +31,8 @@ def tend(instance: VolumeInstance) -> list[str]:
         report(instance, [])
         return attempt(lambda: _resume_writes(instance))
 
-    faults = attempt(lambda: instance.keep_connected(view))
+    faults = attempt(lambda: _keep_flushing(instance))
+    faults += attempt(lambda: instance.keep_connected(view))
     faults += instance.link_faults
     faults += attempt(lambda: _keep_record(instance, view))
     faults += attempt(lambda: instance.save_record(view))
@@ -40,6 +42,11 @@ def tend(instance: VolumeInstance) -> list[str]:
     if view.request:
         faults += attempt(instance.cluster.clear_request)
     return faults
+
+
+def _keep_flushing(instance: VolumeInstance) -> None:
+    path = instance.root + instance.settings.directories[0]
+    keep_flushing(path, lock_file=f"{instance.state.directory}/flusher")
 
 
 def _resume_writes(instance: VolumeInstance) -> None:
