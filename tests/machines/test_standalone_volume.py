@@ -24,6 +24,7 @@ INSTALL = """
 set -e
 dpkg --purge pcsx
 install -D -m 600 /host/key /etc/pcsx/bootstrap.key
+touch /etc/pcsx/trust-local-users
 install /host/download /root/pcsx
 /root/pcsx install-unit --now
 """

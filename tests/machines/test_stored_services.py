@@ -9,7 +9,7 @@ import pytest
 
 from tests.machines.rig import until
 from tests.machines.stored_services import PACKAGES, SERVICES, WAIT_S, StoredServices
-from tests.machines.volume_support import SPEED_UP, DiskMachines
+from tests.machines.volume_support import SPEED_UP, TRUST_USERS, DiskMachines
 from tests.stored.archives import AGENT_ARCHIVES, STORED, unpack
 
 pytestmark = pytest.mark.live
@@ -22,7 +22,7 @@ def test_services_of_a_release_return_with_all_their_data(archive: str, tmp_path
 
     with DiskMachines(2, "stored", memory="1G", packages=PACKAGES) as machines:
         machines.update_code()
-        machines.everywhere(SPEED_UP)
+        machines.everywhere(f"{SPEED_UP}; {TRUST_USERS}")
         services = StoredServices(machines)
         services.install_programs()
         services.restore(tmp_path)

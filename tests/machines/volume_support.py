@@ -37,6 +37,8 @@ PACKAGES: Final = (
 WITNESS: Final = "n3"
 SPEED_UP: Final = "rm -f /usr/lib/systemd/system-generators/*"
 """Nothing here needs them, and they slow each boot and each reload of systemd."""
+TRUST_USERS: Final = "install -D /dev/null /etc/pcsx/trust-local-users"
+"""User-mode Linux has no nftables, so volumes would be refused."""
 IPV6_NET: Final = "fd77:"
 IPV6_UNIT: Final = f"""[Unit]
 Before=pcsx.service
@@ -178,7 +180,7 @@ class VolumeCluster(Cluster):
         """Create the cluster from this checkout's code, with the BMCs as fence devices."""
         machines = self.machines
         self.all_machines.update_code()
-        self.all_machines.everywhere(SPEED_UP)
+        self.all_machines.everywhere(f"{SPEED_UP}; {TRUST_USERS}")
         for node in machines.nodes:
             (machines.folder(node) / "key").write_bytes(_bootstrap_key(machines))
         machines.everywhere(

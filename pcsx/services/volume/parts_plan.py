@@ -251,6 +251,9 @@ class VolumePlan:
         self.findings += survey.check(check_owners)
 
     def _check_storage(self, node: MachineFacts, inspection: NodeInspection) -> Iterator[Unmet]:
+        if self.params["encryption"] != "none" and (fault := inspection.get("encryption_fault")):
+            yield Unmet(fault)
+
         own_bytes = inspection["images"].get(self.params["name"])
         if not self.params["device"]:
             needed_bytes = parse_size(self.params["size"]) - (own_bytes or 0)

@@ -102,6 +102,12 @@ def test_unsuitable_value_is_refused(site, words, message):
     assert message in site.refused(f"{SHOP} {words}")
 
 
+def test_volume_whose_port_cannot_be_protected_is_refused(site):
+    site.n2.inspection = {"encryption_fault": "the kernel has no nftables"}
+    assert "on n2, the kernel has no nftables" in site.refused(RECIPE)
+    site.must(f"{RECIPE} encryption=none")
+
+
 def test_data_must_fit(site):
     site.n1.data[DIRECTORY] = content("orders", bytes=1 << 30)
     assert "the data needs 1G" in site.refused(f"{RECIPE} size=1G")

@@ -28,8 +28,9 @@ from .closed_connections import discard_unsent_data
 from .esp_socket import hold_socket, release_socket
 from .ipsec import KEY_BYTES, Ipsec, IpsecPolicy, SecurityAssociation
 from .key_exchange import NONCE_BYTES, KeyMemory, LinkEnds, LinkOffer, plan_keys
-from .port_filter import close_port, open_port
+from .port_filter import check_filter, close_port, open_port
 
+TRUST_FILE: Final = "/etc/pcsx/trust-local-users"
 _DIRECTORY: Final = f"{RUN_DIRECTORY}/.links"
 _NO_NFTABLES: Final = (errno.EOPNOTSUPP, errno.EPROTONOSUPPORT, errno.EAFNOSUPPORT)
 
@@ -94,7 +95,7 @@ def protect(link: MirrorLink) -> MirrorLinkState:
 
 
 def check_kernel(name: str, address: str) -> None:
-    """Raise `ActionFailed` unless the kernel could encrypt a link from this node's *address*."""
+    """Raise `ActionFailed` unless the kernel could protect a link from this node's *address*."""
     ipsec = Ipsec(_reqid(name))
     unused = SecurityAssociation(_pack(address), _pack(address), spi=_reqid(name))
     try:
@@ -103,6 +104,12 @@ def check_kernel(name: str, address: str) -> None:
         ipsec.delete_association(unused)
     except OSError as error:
         raise ActionFailed(_explain(error)) from None
+
+    try:
+        check_filter(len(unused.source))
+    except OSError as error:
+        if fault := _explain_open_port(error.errno or 0):
+            raise ActionFailed(fault) from None
 
 
 def unprotect(name: str, *, allows_clear_text: bool = False) -> None:
@@ -135,17 +142,28 @@ def _keep_users_out(ends: LinkEnds) -> str:
     """Close the port to this node's users, and return the fault if that fails."""
     marker = f"{_DIRECTORY}/no-nftables"
     if os.path.exists(marker):
-        return ""
+        return _explain_open_port(errno.EOPNOTSUPP)
 
     try:
         close_port(ends)
     except OSError as error:
-        if error.errno not in _NO_NFTABLES:
-            return f"cannot close the mirror's port to this node's users ({error.strerror})"
-
-        # The manual states this limit. Each further attempt would make the kernel run modprobe.
-        write(marker, "")
+        # Each further attempt would make the kernel run modprobe.
+        if error.errno in _NO_NFTABLES:
+            write(marker, "")
+        return _explain_open_port(error.errno or 0)
     return ""
+
+
+def _explain_open_port(number: int) -> str:
+    """Return the fault for the filter's error *number*, unless the administrator accepts it."""
+    if number not in _NO_NFTABLES:
+        return f"cannot close the mirror's port to this node's users ({os.strerror(number)})"
+    if os.path.exists(TRUST_FILE):
+        return ""
+    return (
+        "the kernel has no nftables, so local users and containers could write to the mirror; use "
+        f"another kernel, or if you trust them, create the file {TRUST_FILE}"
+    )
 
 
 def _explain(error: OSError) -> str:

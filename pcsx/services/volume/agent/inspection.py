@@ -16,9 +16,11 @@ import subprocess
 import time
 from collections.abc import Iterator
 from contextlib import suppress
-from typing import Final, TypedDict
+from typing import Final, NotRequired, TypedDict
 
+from pcsx.services.ocf.call import ActionFailed
 from pcsx.services.ocf.files import read
+from pcsx.services.volume.agent.encryption import check_kernel
 from pcsx.services.volume.agent.seals import list_originals, read_seal
 from pcsx.services.volume.settings import STORAGE_DIRECTORY
 from pcsx.text.json_input import json_value
@@ -94,6 +96,8 @@ class NodeInspection(TypedDict):
     """These two are in use, or reserved by DRBD's configuration."""
     own_files: list[str]
     """Where pcsx and its Python are installed."""
+    encryption_fault: NotRequired[str]
+    """Why the kernel cannot protect a mirror's port, if it cannot."""
 
 
 def inspect(text: str) -> NodeInspection:
@@ -111,7 +115,16 @@ def inspect(text: str) -> NodeInspection:
         minors=_list_minors(drbd_configuration),
         ports=_list_ports(drbd_configuration),
         own_files=[os.path.realpath(__file__), os.path.realpath(os.__file__)],
+        encryption_fault=_find_encryption_fault(),
     )
+
+
+def _find_encryption_fault() -> str:
+    try:
+        check_kernel(f"trial {os.getpid()}", "127.0.0.1")
+    except ActionFailed as failure:
+        return str(failure)
+    return ""
 
 
 def _describe(path: str, request: InspectionRequest, until_s: float) -> DirectoryFacts:

@@ -93,6 +93,19 @@ def close_port(ends: LinkEnds) -> None:
     _commit(changes)
 
 
+def check_filter(address_bytes: int) -> None:
+    """Raise `OSError` unless the kernel can filter packets with such addresses. Nothing remains."""
+    family = _VERSIONS[address_bytes].family
+    table = _text("pcsx-trial")
+    _commit(
+        [
+            _change(_NFT_MSG_NEWTABLE, family, table),
+            _add_chain(family, table, "output", _NF_INET_LOCAL_OUT),
+            _change(_NFT_MSG_DELTABLE, family, table),
+        ]
+    )
+
+
 def open_port(volume: str) -> None:
     """Undo `close_port`, as far as the kernel allows."""
     for version in _VERSIONS.values():

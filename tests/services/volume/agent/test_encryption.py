@@ -121,12 +121,24 @@ def test_port_that_stays_open_to_local_users_is_reported(kernel: Kernel, monkeyp
     assert len(kernel.associations) == 2
 
 
-def test_kernel_without_nftables_is_asked_only_once(kernel: Kernel, monkeypatch):
+def test_kernel_without_nftables_is_a_fault_unless_its_users_are_trusted(
+    kernel: Kernel, monkeypatch, tmp_path: Path
+):
+    monkeypatch.setattr(encryption, "TRUST_FILE", str(tmp_path / "trusted"))
     monkeypatch.setattr(encryption, "close_port", failing(errno.EOPNOTSUPP))
-    assert not protect(N1).fault
+    monkeypatch.setattr(encryption, "check_filter", failing(errno.EOPNOTSUPP))
+    monkeypatch.setattr(kernel, "delete_association", lambda _: None)
+    assert "no nftables" in protect(N1).fault
+    with pytest.raises(ActionFailed, match="no nftables"):
+        encryption.check_kernel("shop", N1.address)
 
+    # The kernel is asked only once.
     monkeypatch.setattr(encryption, "close_port", failing(errno.ENOMEM))
+    assert "no nftables" in protect(N1).fault
+
+    (tmp_path / "trusted").touch()
     assert not protect(N1).fault
+    encryption.check_kernel("shop", N1.address)
 
 
 def test_node_without_a_cluster_key_drops_its_keys(kernel: Kernel, tmp_path: Path):
