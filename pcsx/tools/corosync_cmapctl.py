@@ -13,6 +13,8 @@ from pcsx.tools.exits import ERROR
 from pcsx.tools.port import ToolFacts, ToolResult, shown
 
 _CLUSTER_NAME_KEY: Final = "totem.cluster_name"
+_LINEAGE_KEY: Final = "pcsx.lineage"
+"""Corosync has no such key, so it is shown only on request."""
 
 
 def corosync_cmapctl(call: ToolCall) -> ToolResult:
@@ -23,9 +25,10 @@ def corosync_cmapctl(call: ToolCall) -> ToolResult:
     if call.options.get("map", "icmap") != "icmap":
         keys: dict[str, str] = {}
     elif all(
-        key_name == _CLUSTER_NAME_KEY or key_name.startswith("nodelist") for key_name in wanted
+        key_name in (_CLUSTER_NAME_KEY, _LINEAGE_KEY) or key_name.startswith("nodelist")
+        for key_name in wanted
     ):
-        keys = _node_keys(call.facts)
+        keys = _node_keys(call.facts) | {f"{_LINEAGE_KEY} (str)": f"{call.facts.lineage:016x}"}
     else:
         all_keys = call.host.corosync_keys().items()
         keys = {key: value for key, value in all_keys if not key.startswith("nodelist.")}

@@ -86,6 +86,8 @@ class ToolFacts:
     """The path of the file; empty for a running cluster."""
     work: WorkingSet | None = None
     """The working set of `document`, if it was read already."""
+    lineage: int = 0
+    """The id of the cluster's log, which `force-new` changes."""
 
     def node(self, name: str) -> NodeFacts | None:
         """Return the node called *name*, ignoring case, or None."""

@@ -188,6 +188,7 @@ def facts_of(member: Member) -> ToolFacts:
             _node_facts(member, remote) for remote in cluster_state.ledger.remotes.entries
         ),
         quorate=cluster_state.quorum.quorate,
+        lineage=cluster_state.config.lineage,
         cib=cluster_state.ledger.replica.cib,
         document=cluster_state.document,
         running=lambda: _running(member),

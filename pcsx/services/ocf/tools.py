@@ -75,6 +75,13 @@ def read_node_addresses() -> dict[str, str]:
     return {names[id]: host for id, host in hosts}
 
 
+def read_lineage() -> str:
+    """Return the id of the cluster's log, which `force-new` changes; empty from an old daemon."""
+    # The name keeps such a daemon from failing, so that any failure is a real one.
+    keys = call_tool("corosync-cmapctl", "totem.cluster_name", "pcsx.lineage")
+    return "".join(re.findall(r"^pcsx\.lineage \(str\) = (\w+)$", keys, re.M))
+
+
 def read_virtual_ip() -> str:
     """Return the virtual IP that follows this database's primary, if it is known."""
     resource = os.environ.get("OCF_RESOURCE_INSTANCE", "").partition(":")[0]

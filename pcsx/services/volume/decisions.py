@@ -8,6 +8,7 @@ One invariant keeps the data: **each node in the record's `current` has every ac
 - Each revision replaces exactly the one that it was derived from. The record is read *before* DRBD
   is observed, and `without_peer` always makes a new revision. So a write that is based on an older
   observation, or that comes from a former primary, is never committed.
+- `force-new` can discard revisions. A record from before it counts only if no copy has a newer one.
 """
 
 from __future__ import annotations
@@ -80,6 +81,8 @@ class NodeView(NamedTuple):
     reports: Reports
     """Those of the other nodes."""
     request: str = ""
+    lineage: str = ""
+    """The id of the cluster's log, if it is known."""
 
     @property
     def known_record(self) -> VolumeRecord | None:
@@ -102,6 +105,12 @@ class NodeView(NamedTuple):
             return False
         return saved.revision > self.record.revision
 
+    @property
+    def is_record_inherited(self) -> bool:
+        """Whether the record is from before a `force-new`, which may have discarded later ones."""
+        written_in = self.record.lineage if self.record else ""
+        return bool(written_in and self.lineage) and written_in != self.lineage
+
 
 class PromotionPlan(Enum):
     """How a node would be promoted."""
@@ -120,6 +129,8 @@ class PromotionObstacle(Enum):
     RECORD_LOST = auto()
     """The cluster has no record, and a node that may have a newer copy has not reported."""
     RECORD_BEHIND = auto()
+    UNCONFIRMED = auto()
+    """The other copy may have continued alone before a `force-new`."""
     SPARE = auto()
     COPY_MISSING = auto()
     STALE = auto()
@@ -152,6 +163,27 @@ def recover_record(reports: Reports) -> VolumeRecord | None:
     newest = max(saved, key=lambda record: (record.revision, -len(record.current)))
     has_all_answers = all(node in reports and reports[node].saved for node in newest.nodes)
     return newest if has_all_answers else None
+
+
+def discard_outdated_record(view: NodeView) -> NodeView:
+    """Return *view* without an inherited record if the copies agree on a newer one."""
+    if view.record is None or not view.is_record_inherited:
+        return view
+
+    without_record = view._replace(record=None)
+    saved = without_record.known_record
+    if saved is None or saved.origin != view.record.origin:
+        return view
+    return without_record if saved.revision > view.record.revision else view
+
+
+def _is_confirmed_by_peer(view: NodeView, record: VolumeRecord) -> bool:
+    """Return whether no other node can have written a later revision. Only a current one could."""
+    for node in record.current - {view.node}:
+        saved = view.reports.get(node, NodeReport()).saved
+        if saved is None or saved.revision > record.revision:
+            return False
+    return True
 
 
 def plan_promotion(view: NodeView) -> PromotionPlan | PromotionObstacle:
@@ -232,6 +264,8 @@ def _find_obstacle(view: NodeView) -> PromotionObstacle | None:
         return PromotionObstacle.COPY_MISSING
     if view.node not in record.current:
         return PromotionObstacle.STALE
+    if view.is_record_inherited and not _is_confirmed_by_peer(view, record):
+        return PromotionObstacle.UNCONFIRMED
     if not view.mirror.has_data and not needs_force(record, view.mirror):
         return PromotionObstacle.DISK_UNUSABLE
 
@@ -328,7 +362,9 @@ def observed(view: NodeView, now_s: int) -> VolumeRecord | None:
     current = _current_nodes(record, view.node, view.mirror)
 
     revision = _newest_revision(view)
-    updated = record._replace(revision=revision, current=current, lost_since=lost_since)
+    updated = record._replace(
+        revision=revision, current=current, lost_since=lost_since, lineage=view.lineage
+    )
     return None if updated == record else updated._replace(revision=revision + 1)
 
 

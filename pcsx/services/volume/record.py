@@ -8,7 +8,7 @@ it can be recovered if the cluster is set up again.
 from __future__ import annotations
 
 import json
-from typing import Final, NamedTuple, TypedDict
+from typing import Final, NamedTuple, NotRequired, TypedDict
 
 from pcsx.services.volume.service import RECORD_PREFIX
 from pcsx.text.typed_json import decode
@@ -34,6 +34,7 @@ class _RecordJson(TypedDict):
     current: list[str]
     directories: list[str]
     lost_since: int
+    lineage: NotRequired[str]
 
 
 class VolumeRecord(NamedTuple):
@@ -51,6 +52,8 @@ class VolumeRecord(NamedTuple):
     """The directories that have been moved into the volume."""
     lost_since: int = 0
     """When the primary lost the standby's copy, in seconds since 1970, or 0."""
+    lineage: str = ""
+    """The id of the log to which it was committed. Releases up to 0.7 leave it out."""
 
     @property
     def nodes(self) -> frozenset[str]:
@@ -76,6 +79,8 @@ class VolumeRecord(NamedTuple):
             directories=list(self.directories),
             lost_since=self.lost_since,
         )
+        if self.lineage:
+            fields["lineage"] = self.lineage
         return _compact_json(fields)
 
 
@@ -146,6 +151,7 @@ def parse_record(text: str) -> VolumeRecord | None:
         current=frozenset(fields["current"]),
         directories=tuple(fields["directories"]),
         lost_since=fields["lost_since"],
+        lineage=fields.get("lineage", ""),
     )
     has_tokens = all(copy.token.isalnum() for copy in record.copies)
     return record if has_tokens and record.current and record.current <= record.nodes else None

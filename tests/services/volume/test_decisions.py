@@ -432,3 +432,53 @@ def test_a_new_directory_waits_for_a_source_that_sorts_later():
     assert decisions.plan_promotion(view_of("n1", MIRRORED, settings=settings)) is (
         PromotionObstacle.NOT_SOURCE
     )
+
+
+INHERITED = MIRRORED._replace(lineage="old")
+
+
+def after_force_new(node, record=INHERITED, **changes):
+    return decisions.discard_outdated_record(view_of(node, record, lineage="new", **changes))
+
+
+@pytest.mark.parametrize("node", ["n1", "n2"])
+def test_survivor_of_force_new_waits_until_the_loss_is_accepted(node):
+    assert decisions.plan_promotion(view_of(node, INHERITED, lineage="old")) is PromotionPlan.CLAIM
+
+    view = after_force_new(node)
+    assert decisions.plan_promotion(view) is PromotionObstacle.UNCONFIRMED
+    assert decisions.claimed(view) is None
+
+    accepted = view._replace(request=loss_request(INHERITED))
+    assert decisions.plan_promotion(accepted) is PromotionPlan.ACCEPT_LOSS
+
+
+def test_only_current_copy_is_promoted_after_force_new():
+    view = after_force_new("n1", ALONE._replace(lineage="old"), saved=ALONE)
+    assert decisions.plan_promotion(view) is PromotionPlan.CLAIM
+
+
+def test_copy_that_rejoins_after_force_new_confirms_the_record_or_takes_over():
+    unchanged = {"n1": NodeReport(saved=INHERITED)}
+    assert decisions.plan_promotion(after_force_new("n2", reports=unchanged)) is PromotionPlan.CLAIM
+
+    survivor = after_force_new("n2", reports={"n1": NodeReport(saved=ALONE)})
+    returned = after_force_new("n1", saved=ALONE, reports={"n2": NodeReport(saved=INHERITED)})
+    assert decisions.plan_promotion(survivor) is PromotionObstacle.STALE
+    assert decisions.plan_promotion(returned) is PromotionPlan.CLAIM
+
+
+def test_survivor_waits_if_the_later_record_has_a_copy_that_is_still_absent():
+    moved = ALONE._replace(copies=frozenset({VolumeCopy("n1", "aa"), VolumeCopy("n3", "cc")}))
+    view = after_force_new("n2", reports={"n1": NodeReport(saved=moved)})
+    assert decisions.plan_promotion(view) is PromotionObstacle.UNCONFIRMED
+
+
+def test_primary_adds_the_lineage_to_a_record_of_an_earlier_release():
+    view = view_of("n1", MIRRORED, PRIMARY, lineage="new")
+    assert decisions.is_current(view)
+
+    record = decisions.observed(view, 0)
+    assert record == MIRRORED._replace(revision=6, lineage="new")
+    assert parse_record(record.text()) == record
+    assert decisions.observed(view._replace(record=record), 0) is None

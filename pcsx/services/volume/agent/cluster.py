@@ -17,6 +17,7 @@ from pcsx.services.ocf.tools import (
     publish_attribute,
     publish_health,
     publish_score,
+    read_lineage,
     read_node_addresses,
 )
 from pcsx.services.volume.record import (
@@ -64,6 +65,11 @@ class VolumeCluster:
     def addresses(self) -> dict[str, str]:
         """The address of each node of the cluster, by its name."""
         return read_node_addresses()
+
+    @cached_property
+    def lineage(self) -> str:
+        """The id of the cluster's log."""
+        return read_lineage()
 
     def read_reports(self) -> dict[str, NodeReport]:
         """Return the reports of the other nodes that are online."""

@@ -43,6 +43,7 @@ def explain_obstacle(obstacle: PromotionObstacle, view: NodeView) -> str:
         PromotionObstacle.NOT_CREATED: f"waiting for {source} to create the volume",
         PromotionObstacle.RECORD_LOST: "the volume's record is lost, so both copies are needed",
         PromotionObstacle.RECORD_BEHIND: "the volume's record is older than this copy",
+        PromotionObstacle.UNCONFIRMED: "after force-new, the other copy may have later writes",
         PromotionObstacle.SPARE: "it has no copy",
         PromotionObstacle.COPY_MISSING: f"its copy does not exist; the data is on {current}",
         PromotionObstacle.STALE: f"its copy is stale; the latest data is on {current}",

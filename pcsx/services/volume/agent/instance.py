@@ -83,7 +83,9 @@ class VolumeInstance:
             mirror=self.mirror.observe(),
             reports=self.cluster.read_reports(),
             request=self.cluster.read_request(),
+            lineage=self.cluster.lineage,
         )
+        view = decisions.discard_outdated_record(view)
 
         # DRBD may still be connected to a copy that the record has replaced.
         if self.mirror.is_set_up_for(self.connection(view)):
@@ -100,6 +102,7 @@ class VolumeInstance:
             if record is None:
                 return None
 
+            record = record._replace(lineage=self.cluster.lineage)
             if self.cluster.replace_record(record):
                 # The record is safe in the log, so a full disk is no reason to hold back writes.
                 with contextlib.suppress(OSError):
