@@ -179,6 +179,7 @@ LIBRARIES = {
         "pcsx.ring.transport.curves",
         "pcsx.ring.transport.noise",
         "pcsx.ring.transport.primitives",
+        "pcsx.system.certificates",
         "pcsx.web.certificate",
         "pcsx.daemon.io.service_setup",
     ),

@@ -10,11 +10,9 @@ from typing import Final
 
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes
-from cryptography.hazmat.primitives.asymmetric import ec
-from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
-from cryptography.x509.oid import NameOID
 
 from pcsx.errors import Failed
+from pcsx.system.certificates import generate_certificate
 
 LIFETIME_DAYS: Final = 825
 """Lifetime in days; browsers do not accept longer ones."""
@@ -29,7 +27,9 @@ def server_context(directory: Path, name: str, now: datetime) -> tuple[ssl.SSLCo
     file = directory / "server.pem"
     try:
         if not file.exists() or _expires_soon(file.read_bytes(), now):
-            write_private(file, _generate_certificate(name, now))
+            start = now - timedelta(days=1)
+            end = now + timedelta(days=LIFETIME_DAYS)
+            write_private(file, generate_certificate(f"pcsx on {name}", name, start, end))
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.minimum_version = ssl.TLSVersion.TLSv1_2
         context.load_cert_chain(file)
@@ -46,26 +46,6 @@ def _expires_soon(pem: bytes, now: datetime) -> bool:
     else:
         end = certificate.not_valid_after.replace(tzinfo=UTC)
     return end - now < timedelta(days=RENEW_DAYS)
-
-
-def _generate_certificate(name: str, now: datetime) -> bytes:
-    """Return a new key and its certificate as PEM."""
-    key = ec.generate_private_key(ec.SECP256R1())
-    subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, f"pcsx on {name}"[:64])])
-    certificate = (
-        x509.CertificateBuilder()
-        .subject_name(subject)
-        .issuer_name(subject)
-        .public_key(key.public_key())
-        .serial_number(x509.random_serial_number())
-        .not_valid_before(now - timedelta(days=1))
-        .not_valid_after(now + timedelta(days=LIFETIME_DAYS))
-        .add_extension(x509.SubjectAlternativeName([x509.DNSName(name)]), critical=False)
-        .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
-        .sign(key, hashes.SHA256())
-    )
-    key_pem = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
-    return key_pem + certificate.public_bytes(Encoding.PEM)
 
 
 def write_private(file: Path, data: bytes) -> None:

@@ -240,7 +240,8 @@ class LabRedis(LabDatabase):
             self.empty(machine, "/srv", "/etc/redis", "/var/lib/redis", owner="redis")
             append(machine, self.config, "bind * -::*", "appendonly yes", *lines)
             machine.run(f"chown redis: {self.config}; chmod 600 {self.config}")
-        return f"config={self.config} program={PROGRAM}"
+        values = f"config={self.config} program={PROGRAM}"
+        return f"{values} encryption=none" if self.is_hardened else values  # TLS needs CONFIG
 
 
 class LabGalera(LabDatabase):

@@ -267,7 +267,7 @@ def test_a_resource_with_the_stock_agent_is_switched_without_a_restart(cluster: 
         f"sed -i '{unquote}' /etc/redis/redis.conf; rm -rf /var/lib/redis/*"
     )
     recipe = section(PAGE, "Set up Redis")[-1][1]
-    cluster.run(f"{recipe} agent=heartbeat")
+    cluster.run(f"{recipe} agent=heartbeat encryption=none")
     node = wait_until_whole(cluster)
     before = run_ids()
     assert '"changed": false' in cluster.run(f"{recipe} --idempotent --json")

@@ -100,7 +100,7 @@ class RedisFaults(ServerFaults):
     def broken_link(self, chance: random.Random, victim: Node) -> Lasting:
         """Break only the replication of one node, and perhaps end the primary meanwhile."""
         table = f"inet link{next(self._names)}"
-        rule = "type filter hook output priority 0; oifname eth0 tcp dport 6379 drop;"
+        rule = "type filter hook output priority 0; oifname eth0 tcp dport { 6379, 16379 } drop;"
         with self._noted("broken-link", [victim]):
             victim.run("nft", f"table {table} {{ chain out {{ {rule} }}; }}")
             yield chance.choice((1, 4, 16))

@@ -12,7 +12,13 @@ from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.services.postgresql.service import AGENT
 from pcsx.services.recipes.part import DatabasePart, Gathered
 from pcsx.services.recipes.recipe import Recipe
-from pcsx.services.recipes.template import SAFE_CHARACTERS, Values, nodes_in, service_values
+from pcsx.services.recipes.template import (
+    SAFE_CHARACTERS,
+    Values,
+    choose_protection,
+    nodes_in,
+    service_values,
+)
 from pcsx.services.virtual_ip.parts import (
     ADDRESS_VALUES,
     PrimaryAddress,
@@ -23,6 +29,7 @@ _VALUES: Final = f"""ip=: the virtual IPs of the primary, separated by commas
     nodes=: the nodes that can run the database, separated by commas; defaults to all nodes
     first=: the node that creates or already has the database; detected, or else the first node
     mode=sync: sync, strict (writes block if no replica is up) or async (commits may be lost)
+    encryption=: none, to replicate in clear text
     data=: the data directory; defaults to a directory named ID in the postgres user's home
     config=: the path to your postgresql.conf, if it is not in the data directory
     port=5432: the TCP port
@@ -35,6 +42,7 @@ _PARAMETERS: Final = (
     "first",
     "password",
     "mode",
+    "encryption",
     "port",
     "data",
     "config",
@@ -87,18 +95,21 @@ class _Servers(DatabasePart):
         return {
             "first": values["first"] or stored.get("first") or (names[0] if names else ""),
             "password": stored.get("password") or secrets.token_hex(24),
+            "is_update": "true" if stored else "",
         }, []
 
     def inspection_parameters(self, values: Values, given: Values) -> Values:
         # Without a port, the agent refuses to move a running server to the default one.
         names = ("port", "config", "user", "bindir", "ignore_databases")
         parameters = {name: given.get(name, "") for name in names}
+        parameters["encryption"] = choose_protection(values, "encryption", "tls")
         return parameters | {"ip": values["ip"], "data": values["data"] or f"~/{values['id']}"}
 
     def derive(self, values: Values) -> Values:
         # Only a preview lacks the first node and the password.
         parameters = {"first": "FIRST-NODE", "password": "RANDOM"}
         parameters |= {name: values[name] for name in _PARAMETERS if values.get(name)}
+        parameters["encryption"] = choose_protection(values, "encryption", "tls")
         parameters.setdefault("data", f"~/{values['id']}")
         return {"server_parameters": _format_parameters(parameters)}
 

@@ -55,3 +55,9 @@ def renamed_commands(settings: Settings) -> dict[str, str]:
     """Return the new name of each renamed command; an empty one if it is disabled."""
     words = settings.get("rename-command", [])
     return dict(zip(map(str.upper, words[::2]), words[1::2], strict=False))
+
+
+def choose_tls_port(port: str) -> str:
+    """Return the default port for encrypted replication, beside the ordinary *port*."""
+    number = int(port)
+    return str(number + 10_000 if number + 10_000 < 65_536 else number - 10_000)

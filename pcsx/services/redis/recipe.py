@@ -41,11 +41,15 @@ _VALUES: Final = f"""ip=: the virtual IPs of the primary, separated by commas
     program=/usr/bin/redis-server: the server binary; detected automatically if possible
     port=6379: the port; read from the configuration if it is set there
     user=redis: the account that runs the server; valkey if Valkey is detected
+    encryption=: none, to replicate in clear text
+    tls_port=: the port for encrypted replication; by default, port plus 10000
     persistence=: none, to leave appendonly as it is in the configuration file
     agent=: pcsx, or heartbeat for the stock agent (default: pcsx, or that of an earlier run)"""
 
 _SERVER: Final = """
 primitive ${id}-server ocf:pcsx:redis params config=$config bin=$program port=$port user=$user \\
+?encryption  encryption=$encryption \\
+?tls_port  tls_port=$tls_port \\
 ?persistence  persistence=$persistence \\
   meta migration-threshold=3 failure-timeout=1min \\
   op start timeout=120s op stop timeout=120s op promote timeout=120s op demote timeout=120s \\
@@ -124,7 +128,10 @@ def _data_file_path(settings: Values, name: str, default: str) -> str:
 
 
 def _choose_protections(values: Values) -> dict[str, str]:
-    return {"persistence": choose_protection(values, "persistence", "aof")}
+    return {
+        "encryption": choose_protection(values, "encryption", "tls"),
+        "persistence": choose_protection(values, "persistence", "aof"),
+    }
 
 
 class _Servers(DatabasePart):
@@ -183,9 +190,14 @@ class _Servers(DatabasePart):
         if wants_reads and values["agent"] == "heartbeat":
             raise invalid_value("agent", "reads from replicas need agent=pcsx")
 
+        protections = _choose_protections(values)
+        if protections["encryption"] == "tls" and values["agent"] == "heartbeat":
+            text = "the stock agent replicates in clear text"
+            raise invalid_value("agent", text, "Omit agent=, or specify encryption=none.")
+
         login = f"sed -n s/^[[:blank:]]*requirepass/auth/p {values['config']}"
         states = "-e link_status:up -e sync_in_progress:1 -e master_host:no-such-master"
-        return _choose_protections(values) | {
+        return protections | {
             "client": _CLIENT,
             "link_check": f"({login}; echo info replication) | {_CLIENT} | grep -q {states} "
             "|| ! echo the replica is not connected to its primary",

@@ -248,7 +248,7 @@ def stub_client(bind: str = "*", password: str = "secret", **info: str) -> Mock:
 def test_redis_that_was_handed_back_must_work(monkeypatch, node, facts, serves, reason):
     health = AgentHealth(replica={"serves": serves})
     monkeypatch.setattr(redis_release, "describe_server", lambda *_: health)
-    release = redis_release.RedisRelease(Mock(), stub_client(**facts), node, 60)
+    release = redis_release.RedisRelease(Mock(), stub_client(**facts), Mock(), node, 60)
     assert_reason(failure_of(release.verify), reason)
 
 
@@ -259,7 +259,7 @@ def test_redis_that_locks_clients_out_does_not_serve(role, expected):
     client = stub_client(password="", role=role)
     agent = Mock(client=client, info=client.info(), _observe=client.info)
     agent._check_primary = agent._check_replica = lambda *_: (100, AgentHealth())
-    agent._prevent_other_starts = AgentHealth
+    agent._prevent_other_starts = agent._describe_persistence = AgentHealth
     redis_actions.RedisAgent._check(agent)
     score, health = agent.cluster.report.call_args.args
     assert (score, health.severity) == expected and health.replica == {"serves": False}
@@ -270,7 +270,7 @@ def test_redis_primary_with_an_included_role_is_not_released(tmp_path, source, r
     (path := tmp_path / "role.conf").write_text(f"replicaof {source}\n")
     server = Mock(config=path, data=str(tmp_path), settings={"include": ["*.conf"]}, uses_aof=True)
     server.find_included_role = lambda: ServerProcess.find_included_role(server)
-    release = redis_release.RedisRelease(server, stub_client(aof_enabled="1"), "n1", 60)
+    release = redis_release.RedisRelease(server, stub_client(aof_enabled="1"), Mock(), "n1", 60)
     assert_reason(failure_of(release.check), reason)
 
 

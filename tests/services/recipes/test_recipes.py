@@ -249,7 +249,7 @@ def test_systemd_target_is_refused_with_the_reason(shell: Shell, tmp_path, comma
 @pytest.mark.slow
 def test_redis_keeps_the_stock_agent_until_the_user_switches(shell: Shell):
     recipe = "recipe run redis id=a ip=192.0.2.80 --idempotent --force"
-    shell.must(f"{recipe} agent=heartbeat")
+    shell.must(f"{recipe} agent=heartbeat encryption=none")
     before = shell.path.read_bytes()
     shell.must(recipe, f"{recipe} --update")
     assert shell.path.read_bytes() == before and shell.at("a-server")["provider"] == "heartbeat"

@@ -132,7 +132,7 @@ def test_stock_agent_without_aof_needs_an_explicit_choice():
 
 @pytest.mark.parametrize(
     ("name", "setting"),
-    [("redis", "persistence=aof")],
+    [("redis", "persistence=aof"), ("redis", "encryption=tls"), ("postgresql", "encryption=tls")],
 )
 def test_new_service_is_protected_and_existing_one_keeps_its_setting(name: str, setting: str):
     def render(given: dict[str, str], **gathered: str) -> str:

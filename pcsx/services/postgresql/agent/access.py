@@ -14,6 +14,7 @@ from typing import Final, NamedTuple
 from pcsx.services.ocf.call import ActionFailed, get_parameter
 
 from .parameters import ROLE
+from .settings import is_on
 
 READ_ONLY: Final = "default_transaction_read_only"
 ACCESS_QUERY: Final = f"""
@@ -152,7 +153,7 @@ def _explain_database(
             f"the password of {role.name} has expired": needs_password and role.is_expired,
             f"the role {role.name} lacks CONNECT": not has_grant,
             "a connection limit is reached": is_at_limit,
-            f"{READ_ONLY} is on": default.lower().startswith(("on", "t", "y", "1")),
+            f"{READ_ONLY} is on": is_on(default),
         }
 
         if not any(refusals.values()):

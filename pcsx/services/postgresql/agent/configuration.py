@@ -17,6 +17,7 @@ from typing import Final
 
 from pcsx.services.ocf.call import get_parameter
 from pcsx.services.ocf.files import read_exactly
+from pcsx.services.ocf.tls import provide_certificate, wants_tls
 
 from . import hba
 from .config_files import ConfigLine, expand_includes, replace_durably
@@ -29,6 +30,7 @@ from .settings import (
     comment_out,
     decode_settings,
     format_file,
+    is_on,
     parse_file,
     parse_line,
     quoted,
@@ -63,6 +65,7 @@ class ServerConfiguration:
         """The generated file that the server's main configuration file includes."""
         self.slots_file = f"{parameters.state_dir}/slots.conf"
         """The parameters that `slots.py` maintains on a primary."""
+        self._certificate_file = f"{parameters.state_dir}/server.pem"
         self.errors: list[str] = []
         """What the last `apply` rejected."""
         self.fallback_hba = ""
@@ -138,6 +141,10 @@ class ServerConfiguration:
         # Without a fallback, PostgreSQL must see the broken file and report the error.
         falls_back = {source for source in rejected if self.has_accepted(source)}
 
+        # A release leaves the name in postgresql.auto.conf, which a base backup copies.
+        if self._tls_settings() or self.values().get("ssl_cert_file") == self._certificate_file:
+            provide_certificate(self._certificate_file)
+
         syncs_slots = self._syncs_slots(is_starting=is_starting)
         changes = (
             self._write_auto_file(keep, is_rejected=ALTER_SYSTEM in falls_back),
@@ -208,6 +215,8 @@ class ServerConfiguration:
             self.errors.append(f"{ALTER_SYSTEM} was replaced; review and remove {rejected_copy}")
 
         managed_names = {*RESERVED, *parse_file(self.accepted(CLUSTER))}
+        if self._tls_settings():
+            managed_names.add("ssl")
         text = comment_out(text, managed_names - set(keep))
         text = with_timeline_filter(text)
         if text == current:
@@ -216,6 +225,16 @@ class ServerConfiguration:
         replace_durably(self._auto_file, text)
         self._accept({ALTER_SYSTEM: self._current_sources()[ALTER_SYSTEM]})
         return True
+
+    def _tls_settings(self) -> dict[str, str]:
+        """Return what turns TLS on, if replication needs it and the administrator has not."""
+        if not wants_tls() or is_on(self.values().get("ssl", "")):
+            return {}
+
+        # Files that were named while TLS was off may not exist.
+        unused = dict.fromkeys(("ssl_ca_file", "ssl_crl_file", "ssl_crl_dir"), "")
+        own = dict.fromkeys(("ssl_cert_file", "ssl_key_file"), self._certificate_file)
+        return {"ssl": "on", **own, **unused}
 
     def _syncs_slots(self, *, is_starting: bool) -> bool:
         # What counts is the running `wal_level`. A standby of 17.0 to 17.5 exits if a reload turns
@@ -239,6 +258,7 @@ class ServerConfiguration:
                 read_exactly(self.slots_file),
                 f"include {quoted(files)}\n",
                 self.accepted(CLUSTER),
+                format_file(self._tls_settings()),
                 with_timeline_filter(_to_text(restore[-1:])),
                 # A file that appears there would promote a replica behind the cluster's back.
                 format_file({"promote_trigger_file": ""} if version < 16 else {}),
@@ -276,7 +296,8 @@ class ServerConfiguration:
     def _checked_hba(self, path: str, current: str) -> tuple[str, str]:
         """Return *current* with the cluster's block, and any error in the result."""
         rules = hba.decode_rules(get_parameter("hba"))
-        wanted = hba.with_block(current, rules, self._parameters.account.pw_name)
+        account = self._parameters.account.pw_name
+        wanted = hba.with_block(current, rules, account, needs_scram=wants_tls())
         errors = [*filter(None, map(hba.rule_error, rules))]
         if not current.strip():  # with only the block, every client would be locked out
             errors.append(f"{path} is missing, empty or unreadable")

@@ -10,13 +10,14 @@ from typing import Final
 from pcsx.services.ocf.call import ActionFailed, get_parameter
 from pcsx.services.ocf.files import read
 from pcsx.services.ocf.handover import ExistingServer, no_server
+from pcsx.services.ocf.tls import wants_tls
 
 from .access import ACCESS_QUERY, judge_access
 from .adoption import RECOVERY_LEFTOVERS, manager_error
 from .own_files import read_system
 from .parameters import ROLE
 from .server import LocalServer
-from .settings import RESERVED, STANDBY_LIMITS, has_wildcard, limit_in, parse_file
+from .settings import RESERVED, STANDBY_LIMITS, has_wildcard, is_on, limit_in, parse_file
 
 _RUNNING_VALUES: Final = (
     "SELECT lower(name), source, setting, current_setting(name) FROM pg_settings"
@@ -186,6 +187,8 @@ def _list_changes(
                 yield f"{name}: {'set by the cluster' if name in _REPLICATION else 'disabled'}"
         elif before.get(name, "") != after[name]:
             yield f"{name}: {before.get(name) or 'default'} -> {after[name] or 'default'}"
+    if wants_tls() and not is_on(configured.get("ssl", "")):
+        yield "ssl: off -> on, unless you specify encryption=none"
     if not server.is_replica():
         yield f"the role {ROLE} is created"
 

@@ -25,7 +25,9 @@ _BEGIN: Final = HBA_BLOCK_BEGIN.wording()
 _END: Final = HBA_BLOCK_END.wording()
 _FIELD: Final = r'(?:"[^"]*"|,\s*|[^\s"#])+'
 _HOST_TYPES: Final = ("host", "hostssl", "hostnossl", "hostgssenc", "hostnogssenc")
-_PASSWORD_METHODS: Final = ("scram-sha-256", "md5", "password", "trust")
+_SCRAM_METHODS: Final = ("scram-sha-256", "md5")
+"""The server uses SCRAM for both, because the role's password is stored that way."""
+_PASSWORD_METHODS: Final = (*_SCRAM_METHODS, "password", "trust")
 _EVERY_NODE: Final = ("all", "samenet", "0.0.0.0/0", "0.0.0.0", "::/0", "::0/0")
 
 
@@ -94,18 +96,22 @@ def has_replication_rules(rules: Sequence[str]) -> bool:
     return any(rule.startswith("include") or ROLE in _parse(rule).users for rule in rules)
 
 
-def with_block(text: str, cluster_rules: Sequence[str], account: str) -> str:
+def with_block(
+    text: str, cluster_rules: Sequence[str], account: str, *, needs_scram: bool = False
+) -> str:
     """Return a pg_hba.conf with *cluster_rules* first, and with what the agent needs to connect."""
     own_part = without_block(text)
     file_rules = rules_in(own_part)
     rules = [*map(normalise_rule, cluster_rules), *file_rules]
+    methods = _SCRAM_METHODS if needs_scram else _PASSWORD_METHODS
+
     block = []
     if not _admits_agent(rules, account):
         # Otherwise every monitor fails, and the cluster stops a healthy server.
         block.append(f'local postgres "{account}" peer')
     if not has_replication_rules(rules):
         block += ACCESS
-    elif _is_role_shadowed(rules, len(cluster_rules)):
+    elif _is_role_shadowed(rules, len(cluster_rules), methods):
         # Repeat the administrator's rules for the role, which may require TLS or limit addresses.
         block += [rule for rule in rules if ROLE in _parse(rule).users]
     block += cluster_rules
@@ -122,15 +128,15 @@ def _admits_agent(rules: Sequence[str], account: str) -> bool:
     return False
 
 
-def _is_role_shadowed(rules: Sequence[str], cluster_count: int) -> bool:
-    """Return whether a rule for all users keeps the role's own rules from being reached."""
+def _is_role_shadowed(rules: Sequence[str], cluster_count: int, methods: Sequence[str]) -> bool:
+    """Return whether a rule for all users, with none of *methods*, hides the role's own rules."""
     parsed = [*map(_parse, rules)]
     last = max((index for index, rule in enumerate(parsed) if ROLE in rule.users), default=0)
     return any(
         rule.kind in ("host", "hostssl")
         and "all" in rule.users
         and {"all", "postgres", "replication"} & set(rule.databases)
-        and rule.method not in _PASSWORD_METHODS
+        and rule.method not in methods
         # Rejecting one network is a deliberate ban, which must hold for the role too.
         and (rule.address in _EVERY_NODE or (index < cluster_count and rule.method != "reject"))
         for index, rule in enumerate(parsed[:last])

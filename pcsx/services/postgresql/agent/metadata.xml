@@ -22,6 +22,14 @@ each other.</longdesc>
 <shortdesc lang="en">Replication password</shortdesc>
 <content type="string"/>
 </parameter>
+<parameter name="encryption" reloadable="1">
+<longdesc lang="en">With tls, the servers connect to each other only with TLS and SCRAM channel
+binding. A server without ssl = on gets a self-signed certificate. The recipe sets tls.</longdesc>
+<shortdesc lang="en">Encryption of replication</shortdesc>
+<content type="select" default="none">
+<option value="tls"/><option value="none"/>
+</content>
+</parameter>
 <parameter name="mode" reloadable="1">
 <longdesc lang="en">In sync mode, commits wait for a replica if one is available. In
 strict mode, commits block until a replica is available. In async mode, commits never wait, and a

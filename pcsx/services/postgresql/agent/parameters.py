@@ -10,6 +10,7 @@ from typing import Final
 
 from pcsx.services.ocf.call import NOT_CONFIGURED, NOT_INSTALLED, ActionFailed, get_parameter
 from pcsx.services.ocf.files import read
+from pcsx.services.ocf.tls import check_encryption
 
 MODES: Final = ("sync", "strict", "async")
 ROLE: Final = "pcsx_replication"
@@ -85,6 +86,7 @@ class Parameters:
         for text, is_wrong in faults.items():
             if is_wrong:
                 raise ActionFailed(text, NOT_CONFIGURED)
+        check_encryption()
 
     def program(self, name: str) -> str:
         """Return the path of a program, in the data's PostgreSQL version or else the newest."""

@@ -9,6 +9,7 @@ from collections.abc import Callable, Mapping
 from typing import Final
 
 from pcsx.services.ocf.call import ActionFailed
+from pcsx.services.ocf.tls import wants_tls
 
 from .cluster import Cluster
 from .evidence import STATE_FILE, parse_state
@@ -26,6 +27,11 @@ _TIMEOUT_OPTIONS: Final = (
     "tcp_user_timeout=15000"
 )
 """Without these, a base backup or rewind would wait for hours if its source lost power."""
+TLS_OPTIONS: Final = "sslmode=require channel_binding=require sslrootcert=/dev/null/none"
+"""With channel binding, SCRAM proves that the other end of the TLS session knows the password.
+
+So no certificate needs to be verified, which libpq would try if the account has a root.crt.
+"""
 
 _TAIL_BYTES: Final = 512
 """How much WAL is compared. That suffices, as records have checksums and commits timestamps."""
@@ -56,7 +62,8 @@ class PeerServers:
         """Return the connection string of another node's server, without a database."""
         host = self._cluster.addresses.get(node, node)
         port = self._server.parameters.port
-        return f"host={quoted(host)} port={port} user={ROLE} {_TIMEOUT_OPTIONS}"
+        source = f"host={quoted(host)} port={port} user={ROLE} {_TIMEOUT_OPTIONS}"
+        return f"{source} {TLS_OPTIONS}" if wants_tls() else source
 
     def _start_query(self, node: str, *commands: str) -> subprocess.Popen[str]:
         is_local = node == self._me

@@ -246,6 +246,11 @@ class ServerRelease:
         files = self._file_values()
         defaults, enforced = server.split_settings(read(server.settings))
         values = defaults | files | parse_file(server.configuration.accepted(CLUSTER)) | enforced
+
+        # The standbys keep requiring TLS.
+        generated = parse_file(read_exactly(server.configuration.file))
+        values |= {name: value for name, value in generated.items() if name.startswith("ssl")}
+
         # Without the cluster, the loss of a synchronous standby would block every commit.
         values["synchronous_standby_names"] = ""
         if not server.is_replica() or values.get("primary_conninfo") == NO_SOURCE:

@@ -15,6 +15,7 @@ from typing import Final, NamedTuple
 from pcsx.common.health import AgentHealth, Condition, format_offset, warning
 from pcsx.services.ocf.call import ActionFailed
 from pcsx.services.ocf.files import read, write
+from pcsx.services.ocf.tls import wants_tls
 
 from . import election, rules
 from .archive import ARCHIVE_SLOT, WalArchive
@@ -24,7 +25,7 @@ from .divergence import KEEP, MANUAL, SAVE, Divergence, judge_divergence
 from .evidence import ACKNOWLEDGED, REACHED, UNKNOWN_LSN, DataEvidence
 from .health import EXCLUDED, Report, age_of, check_peers
 from .lag import is_beyond_limit
-from .peers import PeerServers
+from .peers import TLS_OPTIONS, PeerServers
 from .policy import read_policy
 from .rebuild import Rebuild, Rewind
 from .recovery import EXITED, StandbyRecovery
@@ -156,7 +157,10 @@ class ReplicaRole:
             # The WAL of an unordered server must be compared first, even if it seems to be
             # streaming.
             if receiver and request != "copy" and not self._evidence.is_unordered():
-                return self._describe(record, receiver, may_act=may_act)
+                score, health = self._describe(record, receiver, may_act=may_act)
+                if may_act:
+                    health = health.plus(self._apply_encryption(record.primary))
+                return score, health
             if may_act and (report := self.follow(record, request)):
                 return report
 
@@ -354,6 +358,19 @@ class ReplicaRole:
         """
         with contextlib.suppress(ActionFailed):  # the promotion can still succeed
             self._server.sql(_END_TRANSACTIONS)
+
+    def _apply_encryption(self, primary: str) -> AgentHealth:
+        """Make a streaming replica reconnect if the parameter `encryption` has changed."""
+        if (TLS_OPTIONS in read(self._server.settings)) == wants_tls():
+            return AgentHealth()
+
+        # Until the primary accepts the new kind of connection, its commits need the old one.
+        if primary not in self._peers.survey([primary]):
+            fault = self._peers.faults.get(primary, "no response")
+            return warning(f"cannot apply the new value of encryption yet ({fault})")
+
+        self.connect_to(primary)
+        return AgentHealth()
 
     def connect_to(self, primary: str) -> None:
         """Point the server at *primary*. PostgreSQL refuses a timeline that does not match."""

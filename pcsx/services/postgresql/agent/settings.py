@@ -150,6 +150,11 @@ def setting_error(name: str, value: str) -> str:
     return unmet_requirement({name: value})
 
 
+def is_on(value: str) -> bool:
+    """Return whether *value* is one of PostgreSQL's spellings of true."""
+    return value.lower().startswith(("on", "t", "y", "1"))
+
+
 def limit_in(settings: Mapping[str, str], name: str) -> int:
     """Return the value of a limit such as `max_connections`, or its default."""
     value = settings.get(name, "").strip()

@@ -22,6 +22,7 @@ from pcsx.services.ocf.handover import (
     await_success,
 )
 from pcsx.services.ocf.kill import run_killable
+from pcsx.services.ocf.tls import check_encryption, wants_tls
 from pcsx.services.redis.adapter import describe_error, describe_server
 from pcsx.services.redis.config import renamed_commands
 
@@ -29,6 +30,7 @@ from .access import find_lockout
 from .client import Info, LocalClient, NoAnswer, Rejected
 from .cluster import SharedState
 from .election import PEER_WAIT_S, DataCopy, ElectionResult, PrimaryRecord, elect
+from .encryption import ReplicationTls
 from .history import (
     CopyHistory,
     claim_data,
@@ -56,6 +58,8 @@ _HANG_S: Final = 30
 _ACKNOWLEDGE_S: Final = 3
 """A replica reports its offset every second."""
 _UNIT_CHECK_S: Final = 60
+_TLS_TRIAL_S: Final = 1
+_TLS_RETRY_S: Final = 60
 _MONITOR_DELAY_S: Final = 10
 """A monitor that is later than this is taken to have been cancelled."""
 _PRIMARY_SCORE: Final = 1000
@@ -79,6 +83,7 @@ class RedisAgent:
         self.history = CopyHistory(self.cluster.recall())
         self.server = ServerProcess(self.history.process)
         self.client = LocalClient(self.server.settings, self.server.port)
+        self.tls = ReplicationTls(self.server, self.client, self.cluster)
         self.watcher = IsolationWatcher(self.cluster.state_prefix)
         self.is_running = self.server.is_running()
         self.info: Info = {}
@@ -122,6 +127,9 @@ class RedisAgent:
             raise ActionFailed("the clone needs promoted-max=1 and notify=true", ocf.NOT_CONFIGURED)
         if get_parameter("persistence", "none") not in ("aof", "none"):
             raise ActionFailed("persistence must be aof or none", ocf.NOT_CONFIGURED)
+        if not re.fullmatch("[1-9][0-9]{0,4}", get_parameter("tls_port", "1")):
+            raise ActionFailed("tls_port must be a port number", ocf.NOT_CONFIGURED)
+        check_encryption()
         self.server.check_installed()
         return ocf.OK
 
@@ -129,6 +137,7 @@ class RedisAgent:
         """Start a replica. Loading and synchronizing may take hours, so it does not wait."""
         self.validate()
         if not self.is_running:
+            self.tls.prepare_start()
             self._require_aof()
             is_aof = must_load_aof(self.server)
             if self.server.uses_aof and not is_aof:
@@ -137,6 +146,10 @@ class RedisAgent:
             with contextlib.suppress(NoAnswer, Rejected):
                 wait(lambda: self._observe()["loading"] == "0", 1)
             self.history.must_convert = is_aof != self.server.uses_aof
+
+        # A promotion may come before the first monitor, which reports any fault.
+        with contextlib.suppress(ActionFailed):
+            self._offer_tls()
         return self._check()
 
     def stop(self) -> int:
@@ -207,7 +220,10 @@ class RedisAgent:
 
             if not is_probe:
                 self._keep_data_on_disk()
+            tls_fault = self._offer_tls() if _is_recurring() else ""
+
             score, health = self._check_primary(is_probe) if is_primary else self._check_replica()
+            health = health.plus(warning(tls_fault))
 
             if lockout := find_lockout(self.info, self.client):
                 fault = critical(lockout) if is_primary else warning(lockout)
@@ -253,6 +269,10 @@ class RedisAgent:
             "cluster could overwrite the replicas"
         )
         return health.plus(warning(text))
+
+    def _offer_tls(self) -> str:
+        # A failed adoption must leave the server as it was.
+        return "" if self.phase else self.tls.offer()
 
     def _guard_writes(self) -> AgentHealth:
         """Keep the process running that pauses writes if this primary is cut off."""
@@ -419,6 +439,11 @@ class RedisAgent:
         """Point to the likely cause that `describe_server` cannot see without CONFIG."""
         info = self.info
         is_down = info["master_link_status"] != "up" and info["master_sync_in_progress"] == "0"
+        if wants_tls() and not self.phase and info["master_port"] == self.server.port:
+            return warning("still replicates in clear text; check the primary's TLS port")
+        if wants_tls() and is_down:
+            return AgentHealth("check that it can reach the primary's TLS port")
+
         is_suspect = is_down and _is_recurring() and "masterauth" in self.server.settings
         if is_suspect and not self.client.running_settings("masterauth"):
             return AgentHealth("if masterauth was edited after its start, it needs a restart")
@@ -429,13 +454,43 @@ class RedisAgent:
 
     def _follow(self, node: str, primary: DataCopy) -> None:
         self.history.follow(node, primary, time.monotonic())
-        if (self.info["master_host"], self.info["master_port"]) != (node, self.server.port):
-            self._publish(self.history.copy._replace(phase="following"))  # no longer final
-            self.client.call("REPLICAOF", node, self.server.port)
-            wait(lambda: self.client.info()["master_link_status"] == "up", 0.1)
-            self._observe()
+        info = self.info
+        is_linked = info["master_host"] == node and info["master_link_status"] == "up"
+        is_clear = (info["master_host"], info["master_port"]) == (node, self.server.port)
+
+        if not wants_tls() or self.phase:
+            if not is_clear:
+                self._connect(node, self.tls.prepare_clear_link())
+        elif is_clear and (is_linked or info["master_sync_in_progress"] == "1"):
+            if is_linked:
+                self._try_tls(node)
+        elif not is_linked and (port := self.tls.prepare_encrypted_link(node)):
+            self._connect(node, port)
+
         self.history.compare(primary, self.info, time.monotonic())
         self._publish(self.history.copy._replace(phase="following"))
+
+    def _connect(self, node: str, port: str, wait_s: float = 0.1) -> None:
+        if (self.info["master_host"], self.info["master_port"]) == (node, port):
+            return
+
+        self._publish(self.history.copy._replace(phase="following"))  # no longer final
+        self.client.call("REPLICAOF", node, port)
+        wait(lambda: self.client.info()["master_link_status"] == "up", wait_s)
+        self._observe()
+
+    def _try_tls(self, node: str) -> None:
+        """Switch a working link to TLS, and back if a firewall would cost the replica."""
+        history = self.history
+        if time.monotonic() < history.tls_due_s:
+            return
+        if not (port := self.tls.prepare_encrypted_link(node)):
+            return
+
+        history.tls_due_s = time.monotonic() + _TLS_RETRY_S
+        self._connect(node, port, _TLS_TRIAL_S)
+        if self.info["master_link_status"] != "up" and self.info["master_sync_in_progress"] == "0":
+            self._connect(node, self.tls.prepare_clear_link(), _TLS_TRIAL_S)
 
     def _detach(self) -> None:
         """Make the offset final. A primary that was demoted first gets to send the rest."""
@@ -656,7 +711,7 @@ def _release(agent: RedisAgent, action: str) -> None:
     with ocf.as_caller():  # imported late, because it would slow every monitor
         from .release import RedisRelease
 
-    release = RedisRelease(agent.server, agent.client, agent.node, agent.timeout_s)
+    release = RedisRelease(agent.server, agent.client, agent.tls, agent.node, agent.timeout_s)
     if action == "release-check":
         if agent.marker.read_phase() != "released":  # an interrupted release leaves it read-only
             release.check()

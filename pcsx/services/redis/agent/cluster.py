@@ -6,7 +6,7 @@ import contextlib
 import json
 import os
 import re
-from typing import Final
+from typing import Final, NamedTuple
 
 from pcsx.common.health import OFFSET_PREFIX, AgentHealth, format_offset
 from pcsx.services.ocf.call import ActionFailed, as_caller
@@ -19,6 +19,14 @@ from .election import DataCopy, PrimaryRecord
 from .history import parse_copy
 
 _NO_CHOICE: Final = "automatic"
+
+
+class TlsOffer(NamedTuple):
+    """Where a server accepts replicas with TLS."""
+
+    port: str
+    certificate: str
+    """In PEM; empty if the administrator's CA has signed it."""
 
 
 class SharedState:
@@ -94,6 +102,15 @@ class SharedState:
         text = json.dumps(copy._asdict(), separators=(",", ":"))
         publish_attribute(f"pcsx-copy-{self._resource}", text)
 
+    def read_tls_offers(self) -> dict[str, TlsOffer]:
+        text = call_tool("attrd_updater", f"--name=pcsx-tls-{self._resource}", "--query", "--all")
+        offers = re.findall(r'host="([^"]+)" value="(\d+),(.*)"$', text, re.M)
+        return {node: TlsOffer(port, lines.replace(",", "\n")) for node, port, lines in offers}
+
+    def publish_tls_offer(self, offer: TlsOffer | None) -> None:
+        text = ",".join(offer).replace("\n", ",") if offer else ""
+        publish_attribute(f"pcsx-tls-{self._resource}", text)
+
     def publish_offset(self, info: Info) -> None:
         """Publish the replication offset in *info*, unless it is a disconnected replica."""
         is_primary = info.get("role") == "master"
@@ -115,4 +132,5 @@ class SharedState:
             publish_score(self._resource, "")
             publish_attribute(OFFSET_PREFIX + self._resource, "")
             publish_attribute(f"pcsx-copy-{self._resource}", "")
+            self.publish_tls_offer(None)
             publish_health(self._resource, AgentHealth())

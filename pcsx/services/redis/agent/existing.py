@@ -17,10 +17,12 @@ from typing import Final
 from pcsx.services.ocf.call import get_parameter
 from pcsx.services.ocf.handover import ExistingServer, no_server
 from pcsx.services.ocf.server_unit import describe_start_at_boot
+from pcsx.services.ocf.tls import wants_tls
 from pcsx.services.redis.config import renamed_commands, value_of
 
 from .access import find_lockout
 from .client import Info, LocalClient, NoAnswer, Rejected
+from .encryption import MANAGED_SETTINGS
 from .history import is_claimed
 from .ownership import has_keys, has_stored_data
 from .process import NOBODY, ServerProcess, wait
@@ -31,6 +33,7 @@ _NOT_COMPARED: Final = (
     "dir",
     "port",
     "tls-port",
+    *MANAGED_SETTINGS,
     "unixsocket",
     "pidfile",
     "logfile",
@@ -51,8 +54,8 @@ def describe_existing(server: ServerProcess, client: LocalClient) -> ExistingSer
     if value_of(server.settings, "cluster-enabled").lower() == "yes":
         report["errors"].append("cluster-enabled is set, but Redis Cluster is not supported")
         return report
-    if value_of(server.settings, "tls-replication").lower() == "yes":
-        report["errors"].append("tls-replication is set, but the cluster replicates without TLS")
+    if value_of(server.settings, "tls-replication").lower() == "yes" and not is_claimed(server):
+        report["errors"].append("tls-replication is set; remove it, since the cluster manages it")
 
     configured: Mapping[str, str] = {}
     try:
@@ -198,6 +201,11 @@ def _find_unsupported(info: Info, client: LocalClient) -> Iterator[str]:
             yield f"the agent needs the command {command[0]}, which is disabled or forbidden"
     for name in sorted(renamed_commands(client.settings).keys() & {"PSYNC", "REPLCONF", "AUTH"}):
         yield f"replication needs the command {name}, which is renamed or disabled"
+    if wants_tls() and not client.running_settings("tls-replication"):
+        yield (
+            "encrypted replication needs a Redis with TLS, and the command CONFIG, which may be "
+            "renamed. To replicate in clear text, specify encryption=none"
+        )
     if info.get("slave_read_only") == "0":
         yield "replica-read-only must be yes, or a demoted primary would accept writes"
 

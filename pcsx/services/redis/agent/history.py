@@ -56,6 +56,8 @@ class CopyHistory:
     unit_due_s = float("-inf")
     unit_fault = ""
     """Why the server could not be taken out of its systemd unit."""
+    tls_due_s = float("-inf")
+    """When a link that is up in clear text next tries TLS."""
     users_due_s = float("-inf")
     lacking_users: Sequence[str] = ()
     extra_users: Sequence[str] = ()

@@ -68,7 +68,9 @@ class _ReplicaProbe:
     """Sends empty lines, which Redis ignores. Its kernel acknowledges them even if it is busy."""
 
     def __init__(self, host: str, port: str) -> None:
-        self._family, *_, self._address = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)[0]
+        family, _, _, _, address = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)[0]
+        self._family = family
+        self._address = address
         self._socket: socket.socket | None = None
         self._sent_s = float("-inf")
         self._asked_s = time.monotonic()

@@ -26,6 +26,17 @@ configuration file. To configure it, run `pcsx recipe run redis`.</longdesc>
 <shortdesc lang="en">Account</shortdesc>
 <content type="string" default="redis"/>
 </parameter>
+<parameter name="encryption" reloadable="1">
+<longdesc lang="en">tls, or none to replicate in clear text. The recipe sets tls.</longdesc>
+<shortdesc lang="en">Encryption of replication</shortdesc>
+<content type="string" default="none"/>
+</parameter>
+<parameter name="tls_port" reloadable="1">
+<longdesc lang="en">The TCP port for encrypted replication; by default, port plus 10000. A tls-port in
+the configuration file is used instead, with that file's certificates and CA.</longdesc>
+<shortdesc lang="en">Replication port</shortdesc>
+<content type="integer" default=""/>
+</parameter>
 <parameter name="persistence" reloadable="1">
 <longdesc lang="en">aof turns on the append-only file, by adding a line to the configuration file. none
 leaves that file's settings as they are. The recipe sets aof.</longdesc>

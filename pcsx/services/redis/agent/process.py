@@ -212,7 +212,7 @@ class ServerProcess:
         current = read_exactly(self.config)
         text = re.sub(rf'(?m)(^\n)?^include "?{re.escape(guard)}"?$\n?', "", current)
         if role_line is not None:
-            text = re.sub(r"(?mi)^[ \t]*(replicaof|slaveof)[ \t].*\n?", "", text)
+            text = re.sub(r"(?mi)^[ \t]*(replicaof|slaveof|tls-replication)[ \t].*\n?", "", text)
             text = text.rstrip("\n") + f"\n{role_line}"
         if text != current:
             with open(self.config, "r+b") as file:  # in place, because it may belong to root

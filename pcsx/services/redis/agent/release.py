@@ -16,6 +16,7 @@ from pcsx.services.redis.adapter import describe_error, describe_server
 
 from .access import find_lockout
 from .client import Info, LocalClient, NoAnswer, Rejected
+from .encryption import ReplicationTls
 from .history import count_keys
 from .process import NOBODY, ServerProcess, wait
 from .snapshot import save_snapshot
@@ -25,10 +26,16 @@ class RedisRelease:
     """The release of the server on *node*, by an action with the timeout *timeout_s*."""
 
     def __init__(
-        self, server: ServerProcess, client: LocalClient, node: str, timeout_s: float
+        self,
+        server: ServerProcess,
+        client: LocalClient,
+        tls: ReplicationTls,
+        node: str,
+        timeout_s: float,
     ) -> None:
         self._server = server
         self._client = client
+        self._tls = tls
         self._primary = get_parameter("primary")
         self._is_primary = self._primary == node
         self._step_s = timeout_s / 5
@@ -90,6 +97,7 @@ class RedisRelease:
             "" if self._is_primary else f"replicaof {self._primary} {server.port}\n"
         )
         source = ("NO", "ONE") if self._is_primary else (self._primary, server.port)
+        self._tls.prepare_clear_link()  # nobody would tell it the next primary's certificate
         remove(self._saved)  # first, because it is true only while the server is read-only
         self._client.call("REPLICAOF", *source)
         return ReleasedServer(unit=self._current_unit(), fault=fault)

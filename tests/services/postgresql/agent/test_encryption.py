@@ -1,0 +1,51 @@
+"""With `encryption=tls`, a running server accepts what the other servers then require."""
+
+from __future__ import annotations
+
+import pytest
+
+from pcsx.services.postgresql.agent import hba
+from pcsx.services.postgresql.agent.peers import TLS_OPTIONS
+from tests.services.postgresql.agent.real_node import HOST, PostgresqlNode, node  # noqa: F401
+from tests.waiting import until
+
+# ruff: noqa: F811
+
+
+def connect_as_peer(node: PostgresqlNode) -> str:
+    source = f"host={HOST} port={node.port} user=pcsx_replication dbname=postgres {TLS_OPTIONS}"
+    query = "--command=SELECT ssl FROM pg_stat_ssl WHERE pid = pg_backend_pid()"
+    return node.program("psql", "-XAtw", query, source, PGPASSWORD=node.parameters["password"])
+
+
+@pytest.mark.gate
+def test_reload_turns_tls_on_unless_the_server_has_its_own(node: PostgresqlNode):
+    node.create_database("ssl_ca_file = 'missing'")
+    node.bring_up()
+    node.sql("ALTER SYSTEM SET ssl = off")
+    started = node.sql("SELECT pg_postmaster_start_time()")
+    with pytest.raises(AssertionError, match="SSL was required"):
+        connect_as_peer(node)
+
+    node.parameters["encryption"] = "tls"
+    node.must("reload-agent")
+    until(lambda: node.sql("SHOW ssl") == "on", 60, "the server has reloaded")
+    assert connect_as_peer(node) == "t"
+    assert node.sql("SELECT pg_postmaster_start_time()") == started
+
+    (node.own / "server.pem").rename(node.data / "own.pem")
+    files = ("ssl_cert_file = 'own.pem'", "ssl_key_file = 'own.pem'", "ssl_ca_file = ''")
+    node.append("postgresql.conf", "ssl = on", *files)
+    node.must("monitor")
+    until(lambda: node.sql("SHOW ssl_cert_file") == "own.pem", 60, "it uses its own certificate")
+    assert connect_as_peer(node) == "t"
+
+
+def test_rule_without_scram_does_not_hide_those_of_the_replication_role():
+    def list_first_rule(*, needs_scram: bool) -> str:
+        text = "\n".join(["local all all peer", *hba.ACCESS, ""])
+        trust = ["host all all 10.0.0.0/8 trust"]
+        return hba.rules_in(hba.with_block(text, trust, "postgres", needs_scram=needs_scram))[0]
+
+    assert list_first_rule(needs_scram=False).endswith("trust")
+    assert list_first_rule(needs_scram=True) == hba.ACCESS[0]
