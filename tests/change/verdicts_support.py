@@ -93,6 +93,13 @@ VOLUME = "ocf:pcsx:volume name=v directories=/etc source=n1 size=1G minor=100 po
 CASES["volume-invalid"] = Case(
     "volume-invalid", START, f"resource create v {VOLUME}", f"primitive v {VOLUME}"
 )
+REDIS = "primitive cache ocf:pcsx:redis"
+CASES["mixed-releases"] = Case(
+    "mixed-releases",
+    REDIS,
+    "resource update cache encryption=tls",
+    f"{REDIS} params encryption=tls",
+)
 CASES["remote-address"] = Case(
     "hazard",
     REMOTE,

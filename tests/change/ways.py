@@ -129,7 +129,7 @@ class RunningCluster:
 
     def call(self, request, timeout_s=None):
         if isinstance(request, RingStatus):
-            return {"feature": {"held_back": []}}
+            return {"feature": {"level": 7, "held_back": []}}
         answer = TwoNodes().call(request)
         if isinstance(request, GetStatus):
             answer["cluster"] = self._case.status

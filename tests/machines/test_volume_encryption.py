@@ -8,7 +8,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.machines.mirrored_shop import MIRROR_PORT, ROW, Shop, shop_cluster
+from tests.machines.mirrored_shop import BLOCK_MIRROR, MIRROR_PORT, ROW, Shop, shop_cluster
+from tests.machines.plain_drbd import NODES, Backing, PlainDrbd
 from tests.machines.rig import until
 from tests.machines.scenario import PATIENCE_S
 
@@ -20,6 +21,13 @@ ip xfrm state deleteall reqid 7
 ip xfrm state add src 192.0.2.1 dst 192.0.2.2 proto esp spi 0x700 reqid 7 enc cipher_null ''
 """
 LIST_FOREIGN = "ip xfrm policy list src 192.0.2.1; ip xfrm state list src 192.0.2.1"
+CAPTURE_A_WRITE = """
+tcpdump -i eth0 -c 40 -w - port 7701 >/host/packets &
+while kill -0 $! 2>/dev/null; do
+    yes private-text | head -c 9000 | dd of={directory}/file conv=fsync status=none
+done
+wait $!
+"""
 
 
 @pytest.fixture(scope="module")
@@ -176,3 +184,45 @@ def test_rows_are_readable_only_without_encryption_and_foreign_ipsec_stays(shop:
 
     assert ROW.encode() not in capture(shop, standby, primary)
     assert [ran.out for ran in shop.machines.everywhere(LIST_FOREIGN)] == [foreign] * 3
+
+
+def test_mirror_of_the_administrator_is_encrypted_without_a_disconnection(shop: Shop):
+    mirror = PlainDrbd(shop.machines, minor=1, backing=Backing.BUFFERED_LOOP, size="32M")
+    mirror.create()
+    block = BLOCK_MIRROR.replace(f"dport {MIRROR_PORT}", "protocol 17 0xff match ip dport 7701", 1)
+
+    def is_readable() -> bool:
+        shop.cluster.run(CAPTURE_A_WRITE.format(directory=mirror.directory), "n1")
+        return b"private-text" in (shop.machines.folder("n1") / "packets").read_bytes()
+
+    def is_reported() -> bool:
+        return "check UDP port 7701" in " ".join(shop.cluster.run("pcsx status").split())
+
+    disconnections = count_disconnections(shop, "n1")
+    shop.machines.run("n2", block, check=False)
+    shop.cluster.run(
+        "pcsx configure <<'EOF'\n"
+        f"primitive keys ocf:pcsx:drbd-ipsec params drbd_resource={mirror.name} "
+        "op start timeout=60s op monitor interval=5s timeout=60s\n"
+        "clone encryption keys\n"
+        "location not-on-n3 encryption resource-discovery=never -inf: n3\n"
+        "commit\nEOF"
+    )
+    until(is_reported, PATIENCE_S, "the status names the blocked port", 3)
+    assert is_readable()
+
+    shop.cluster.run("tc qdisc del dev eth0 ingress", "n2")
+    until(lambda: not is_reported(), PATIENCE_S, "the mirror is encrypted", 3)
+    assert not is_readable()
+    assert count_disconnections(shop, "n1") == disconnections
+
+    # As after a reboot, one end has new keys before DRBD connects.
+    shop.cluster.run(f"drbdadm disconnect {mirror.name}", "n2")
+    shop.cluster.run(f"pcsx resource restart encryption n2 --wait={PATIENCE_S}")
+    shop.machines.everywhere(f"drbdadm adjust {mirror.name}", NODES)
+    until(lambda: mirror.connection() == "Connected", PATIENCE_S, "DRBD connects", 1)
+    assert not is_readable()
+
+    shop.cluster.run(f"pcsx resource delete encryption --wait={PATIENCE_S}")
+    assert is_readable()
+    mirror.remove()

@@ -167,8 +167,11 @@ class GaleraStorm(WritingStorm):
             status, text = node.run("mariadb-install-db", "--user=mysql", "--skip-test-db")
             assert not status, text
         names = ",".join(node.name for node in lab.nodes)
+
+        # The nodes share /etc, so one that stops would remove the key of all.
+        recipe = f"recipe run galera id=db nodes={names} ip={ADDRESS} encryption=none --wait"
         # The servers start and join one at a time, which takes minutes on a busy host.
-        status, text = first.pcsx(f"recipe run galera id=db nodes={names} ip={ADDRESS} --wait", 600)
+        status, text = first.pcsx(recipe, 600)
         assert not status, text
         sql(
             first,

@@ -4,16 +4,19 @@ from __future__ import annotations
 
 import glob
 import shlex
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 
+from pcsx.cib.document import Cib
+from pcsx.cib.edit import read
 from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
 from pcsx.services.drbd import readiness
 from pcsx.services.filesystem.parts import FileSystemMount
-from pcsx.services.recipes.part import RecipePart
+from pcsx.services.recipes.part import Gathered, RecipePart
 from pcsx.services.recipes.template import (
     Values,
+    choose_protection,
     invalid_value,
 )
 
@@ -53,6 +56,33 @@ order ${id}-after-disk Mandatory: ${id}-disk:promote $id:start
     def needs(self, values: Values, node: MachineFacts) -> Iterable[Unmet]:
         yield from _check_resource(values, node)
         yield from needs.left_to_cluster(node, "drbd")
+
+
+class MirrorEncryption(RecipePart):
+    """IPsec for the `DrbdMirror`. A mandatory order would restart a mirror that gets it later."""
+
+    text = """
+primitive ${id}-keys ocf:pcsx:drbd-ipsec params drbd_resource=$resource \\
+  op start timeout=60s op stop timeout=20s op monitor interval=5s timeout=60s
+clone ${id}-encryption ${id}-keys
+order ${id}-disk-after-encryption Optional: ${id}-encryption:start ${id}-disk:start
+"""
+
+    def gather(self, values: Values, cib: Cib | None, nodes: Sequence[MachineFacts]) -> Gathered:
+        id = values["id"]
+        if cib is None:
+            return {}, []
+
+        if read.kind_of(cib, f"{id}-keys") and values["encryption"] == "none":
+            hint = f"Run: pcsx resource delete {id}-encryption"
+            raise invalid_value("encryption", f"{id} is encrypted", hint)
+        return {"is_update": "true" if read.kind_of(cib, f"{id}-drbd") else ""}, []
+
+    def derive(self, values: Values) -> Values:
+        return {"encryption": choose_protection(values, "encryption", "ipsec")}
+
+    def lines(self, values: Values) -> Iterable[str]:
+        return super().lines(values) if values["encryption"] == "ipsec" else ()
 
 
 class MirroredMount(FileSystemMount):

@@ -11,7 +11,7 @@ from pcsx.cib.edit.tree import by_id
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
 from pcsx.services.drbd import database_unit
-from pcsx.services.drbd.parts import DrbdMirror, MirroredMount, find_mirror_nodes
+from pcsx.services.drbd.parts import DrbdMirror, MirroredMount, MirrorEncryption, find_mirror_nodes
 from pcsx.services.recipes.common_parts import GroupPart, UnitServer
 from pcsx.services.recipes.part import CheckPart, Gathered
 from pcsx.services.recipes.recipe import Recipe
@@ -28,6 +28,7 @@ _VALUES: Final = f"""resource: the name of the DRBD resource
     unit: the systemd unit of the database server, such as postgresql@17-main or mariadb
     ip: the virtual IPs, separated by commas
     {ADDRESS_VALUES}
+    encryption=: none, to mirror in clear text; or ipsec, to encrypt an existing mirror
     fstype=xfs: the file system type
     port=: the port for the health check; not needed for Debian's PostgreSQL or for MariaDB
     nodes=: the DRBD nodes, separated by commas; read from the DRBD configuration by default"""
@@ -111,5 +112,5 @@ RECIPE: Final = Recipe(
     "drbd-db",
     "A database on a DRBD device that is replicated between two nodes",
     service_values(_VALUES),
-    parts=(_GROUP,),
+    parts=(_GROUP, MirrorEncryption()),
 )

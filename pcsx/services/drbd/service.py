@@ -14,6 +14,15 @@ SERVICE: Final = ServiceDescription(
             is_found_by_id=False,
             has_adapter=True,
         ),
+        ServiceAgent(
+            "ocf:pcsx:drbd-ipsec",
+            keeps_data=True,  # its type begins with that of an agent that does
+            port=None,
+            provides=Provides.NOTHING,
+            is_found_by_id=True,
+            program="agent/__main__.py",
+            is_preloaded=True,
+        ),
     ),
     queries=(
         ("drbd-configuration", ("drbdadm", "dump-xml")),

@@ -16,6 +16,7 @@ from pcsx.readiness.machine.service_checks import (
     ServiceChecks,
     check_settings,
 )
+from pcsx.services.galera.config import parse_options
 
 _PROVIDERS: Final = ("/usr/lib*/galera*/libgalera_smm.so", "/usr/lib*/libgalera_smm.so")
 _CUSTOM_SETUP_PARAMETERS: Final = ("binary", "config", "additional_parameters")
@@ -23,13 +24,8 @@ _CUSTOM_SETUP_PARAMETERS: Final = ("binary", "config", "additional_parameters")
 
 
 def read_options(node: MachineFacts) -> dict[str, str]:
-    """Return the server's effective settings. Names use `_`, and the last value wins."""
-    lines = (line.removeprefix("--") for line in node.output("mysql-options").splitlines())
-    pairs = (line.partition("=") for line in lines)
-    return {
-        name.replace("-", "_").removeprefix("loose_"): value if equals else "ON"
-        for name, equals, value in pairs
-    }
+    """Return the server's effective settings."""
+    return parse_options(node.output("mysql-options"))
 
 
 def unmet_by_resource(params: Mapping[str, str], node: MachineFacts) -> Iterator[Unmet]:

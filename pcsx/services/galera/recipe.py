@@ -11,6 +11,7 @@ from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import DEBIAN, MachineFacts
 from pcsx.readiness.machine.needs import Unmet
 from pcsx.services.galera import readiness
+from pcsx.services.galera.parts import GaleraTls
 from pcsx.services.recipes.part import Gathered, RecipePart
 from pcsx.services.recipes.recipe import Recipe
 from pcsx.services.recipes.template import Values, nodes_in, service_values
@@ -24,6 +25,7 @@ from pcsx.text.listing import listed
 _VALUES: Final = f"""nodes: the nodes, separated by commas; the last one bootstraps the cluster
     ip=: virtual IPs for clients, which run on a node that is in sync
     {ADDRESS_VALUES}
+    encryption=: none, to replicate in clear text with any machine that connects
     data=: the data directory; read from the server's configuration by default
     socket=: the server's socket, for a new database; read from its configuration by default
     user=mysql: the user that runs the server
@@ -77,7 +79,7 @@ class _Servers(RecipePart):
             if primitive.get("id") == f"{values['id']}-server":
                 # The values are texts, in which "" means false.
                 keeps_login = "" if values["monitor_user"] else "true"
-                return {"keeps_login": keeps_login, "socket": ""}, []
+                return {"keeps_login": keeps_login, "socket": "", "is_update": "true"}, []
         return {}, []
 
     def derive(self, values: Values) -> Values:
@@ -180,6 +182,6 @@ RECIPE: Final = Recipe(
     "galera",
     "A MariaDB Galera cluster in which every node accepts writes",
     service_values(_VALUES),
-    parts=(_Servers(), _Address()),
+    parts=(_Servers(), GaleraTls(), _Address()),
     advice=_advice,
 )

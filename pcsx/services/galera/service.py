@@ -4,17 +4,26 @@ from typing import Final
 
 from pcsx.services.model import Provides, ServiceAgent, ServiceDescription
 
+SERVER_AGENT: Final = ServiceAgent(
+    "ocf:heartbeat:galera",
+    keeps_data=True,
+    port=3306,
+    provides=Provides.DATA,
+    is_found_by_id=False,
+    has_adapter=True,
+    record_suffixes=("-bootstrap", "-last-committed", "-no-grastate", "-safe-to-bootstrap"),
+)
+_TLS_AGENT: Final = ServiceAgent(
+    "ocf:pcsx:galera-tls",
+    keeps_data=True,  # its type begins with that of an agent that does
+    port=None,
+    provides=Provides.NOTHING,
+    is_found_by_id=True,
+    program="agent/__main__.py",
+)
+
 SERVICE: Final = ServiceDescription(
-    agents=(
-        ServiceAgent(
-            "ocf:heartbeat:galera",
-            keeps_data=True,
-            port=3306,
-            provides=Provides.DATA,
-            is_found_by_id=False,
-            has_adapter=True,
-            record_suffixes=("-bootstrap", "-last-committed", "-no-grastate", "-safe-to-bootstrap"),
-        ),
-    ),
+    agents=(SERVER_AGENT, _TLS_AGENT),
+    command_summary="Operate a MariaDB Galera cluster.",
     queries=(("mysql-options", ("my_print_defaults", "--mysqld")),),
 )

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import os
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Mapping
 from typing import Final
 
 OK: Final = 0
@@ -35,6 +35,22 @@ def get_parameter(name: str, default: str = "") -> str:
 def print_exit_reason(reason: object) -> None:
     """Tell the cluster why this call fails. The status shows it."""
     print(f"ocf-exit-reason:{reason}", file=sys.stderr)
+
+
+def run_action(action: str, actions: Mapping[str, Callable[[], int]], folder: str) -> int:
+    """Run one of *actions*, or print the metadata in *folder*; return the exit status."""
+    try:
+        if action == "meta-data":
+            with open(f"{folder}/metadata.xml") as file:
+                print(file.read(), end="")
+            return OK
+
+        if action not in actions:
+            raise ActionFailed(f"no such action: '{action}'", UNKNOWN_ACTION)
+        return actions[action]()
+    except (ActionFailed, OSError) as failure:
+        print_exit_reason(failure)
+        return failure.code if isinstance(failure, ActionFailed) else FAILED
 
 
 @contextlib.contextmanager

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 
 from pcsx.common.lean import dataclass
 from pcsx.errors import Finding, Refused, did_you_mean
@@ -85,11 +85,7 @@ class Recipe:
         """Render the text with the `template_variables`, and restrict all resources to `nodes`."""
         lines = [line for part in self._flatten() for line in part.lines(values)]
         if nodes_in(values) and not self.is_shape:
-            elsewhere = " and ".join(f"#uname ne {name}" for name in nodes_in(values))
-            lines += [
-                f"location {id}-nodes {id} resource-discovery=never rule -inf: {elsewhere}"
-                for id in _outermost(lines)
-            ]
+            lines += [confine_to_nodes(id, nodes_in(values)) for id in _outermost(lines)]
         return "".join(f"{line}\n" for line in lines)
 
     def check_characters(self, name: str, text: str) -> Iterator[Finding]:
@@ -123,6 +119,12 @@ class Recipe:
         if not self.is_shape and len(set(nodes)) < len(nodes):
             message = f"nodes={given['nodes']} lists a node more than once"
             yield Finding.error("recipe-value", "nodes", message)
+
+
+def confine_to_nodes(id: str, nodes: Iterable[str]) -> str:
+    """Return the constraint that keeps the resource *id* off all nodes except *nodes*."""
+    elsewhere = " and ".join(f"#uname ne {name}" for name in nodes)
+    return f"location {id}-nodes {id} resource-discovery=never rule -inf: {elsewhere}"
 
 
 def defined_in(text: str) -> list[str]:

@@ -14,15 +14,17 @@ from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
 from pcsx.services.recipes.part import Gathered, RecipePart
 from pcsx.services.recipes.recipe import Recipe
-from pcsx.services.recipes.template import URL, Values, filled, service_values
+from pcsx.services.recipes.template import URL, Values, choose_protection, filled, service_values
 from pcsx.services.vm.service import VIRTUAL_DOMAIN, VM_AGENT
 from pcsx.shell.crm.lexer import quote
 
 _VALUES: Final = """config: the path to the guest's domain XML file, on any of the nodes
-    hypervisor=qemu:///system: the libvirt connection URI"""
+    hypervisor=qemu:///system: the libvirt connection URI
+    encryption=: none, to migrate the guest's memory in clear text"""
 
 _TEXT: Final = """
 primitive $id ocf:pcsx:vm params uuid=$uuid hypervisor="$hypervisor" definition=$definition \\
+?encryption  encryption=$encryption \\
   meta allow-migrate=true op start timeout=180s op stop timeout=120s \\
   op migrate_to timeout=${migration_s}s op migrate_from timeout=120s \\
   op monitor interval=10s timeout=60s
@@ -30,6 +32,7 @@ primitive $id ocf:pcsx:vm params uuid=$uuid hypervisor="$hypervisor" definition=
 
 _VIRTUAL_DOMAIN_TEXT: Final = """
 primitive $id ocf:heartbeat:VirtualDomain params config=$config hypervisor="$hypervisor" \\
+?is_tunnelled  migrate_options="--p2p --tunnelled" \\
   migration_transport=ssh meta allow-migrate=true op start timeout=90s op stop timeout=90s \\
   op migrate_to timeout=120s op migrate_from timeout=60s op monitor interval=10s timeout=30s
 """
@@ -50,6 +53,8 @@ class _Guest(RecipePart):
         uri = values["hypervisor"]
         peers = {"peers": ",".join(node.name for node in nodes)}
         agent = read.agent_of(cib, id) if cib is not None else None
+        if agent is not None:
+            peers["is_update"] = "true"
         stored = read.every_parameter(cib, id) if cib is not None and agent == VM_AGENT else {}
 
         def fall_back(reason: str) -> Gathered:
@@ -70,6 +75,10 @@ class _Guest(RecipePart):
             definitions.refuse_second_resource(cib, id, xml, uuid, nodes)
         timeout_s = definitions.migration_timeout_s(xml)
         return peers | {"uuid": uuid, "xml": xml, "migration_s": str(timeout_s)}, []
+
+    def derive(self, values: Values) -> Values:
+        encryption = choose_protection(values, "encryption", "tunnel")
+        return {"encryption": encryption, "is_tunnelled": "true" if encryption == "tunnel" else ""}
 
     def lines(self, values: Values) -> Iterator[str]:
         if "xml" not in values:

@@ -54,6 +54,7 @@ has a copy of. Its service would get old or no data.
 volume-invalid: A volume's parameters are invalid, or conflict with another volume's.
 volume-size: The data does not fit on the volume, or the volume on a node. Volumes cannot shrink.
 volume-fencing: A volume needs fencing that works. Two nodes also need a witness or a fence device.
+mixed-releases: A node still runs a release that does not support this. Upgrade all nodes first.
 dry-run: The effect of this command cannot be predicted, so it does not support --dry-run.
 deprecated: This form of the command still works, but is deprecated. The message shows the new \
 form.

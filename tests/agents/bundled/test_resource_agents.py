@@ -44,6 +44,8 @@ ALONE = [
     not in (
         "app",
         "compose",
+        "drbd-ipsec",
+        "galera-tls",
         "hetzner-ip",
         "job",
         "nfsstate",

@@ -11,6 +11,7 @@ import pytest
 from tests.machines.callers.support import found
 from tests.machines.cluster import Cluster
 from tests.machines.rig import Machines
+from tests.machines.volume_support import TRUST_USERS
 
 PACKAGES = "drbd-utils nfs-kernel-server postgresql xfsprogs"
 SECTORS = 400 * 2048
@@ -43,6 +44,7 @@ def pair(request: pytest.FixtureRequest) -> Iterator[Cluster]:
             made.everywhere(PREPARE)
             cluster.install(request.getfixturevalue("deb"))
             cluster.share_key()
+            servers.everywhere(TRUST_USERS)
             cluster.start()
             found(cluster, "disks", servers.nodes)
             for node in servers.nodes:

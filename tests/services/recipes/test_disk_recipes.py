@@ -62,7 +62,7 @@ def test_the_mirror_keeps_to_its_two_nodes_and_the_third_needs_nothing():
     bare = machine("n3", dict.fromkeys(("drbdadm", "drbd-configuration", CONF)))
     text, findings = surveyed(POSTGRESQL, machine("n1"), machine("n2"), bare)
     assert not findings and "clone-max=2 " in text and "pg_isready --timeout=0 --port=5433" in text
-    assert text.count("rule -inf: #uname ne n1 and #uname ne n2\n") == 2
+    assert text.count("rule -inf: #uname ne n1 and #uname ne n2\n") == 3
 
 
 ENABLED = "UnitFileState=enabled"
@@ -162,6 +162,22 @@ def test_existing_database_keeps_its_address_last_and_its_local_check():
 
     text = recipe.render(recipe.template_variables(values))
     assert "group x x-fs x-db x-ip\n" in text and "tcp://127.0.0.1:99 " in text
+
+
+def test_new_mirror_is_encrypted_and_an_existing_one_on_request():
+    def render(resources: str, words: str = "") -> str:
+        xml = f"<cib><configuration><resources>{resources}</resources></configuration></cib>"
+        recipe = RECIPES["drbd-db"]
+        given = dict(word.split("=") for word in f"{POSTGRESQL} id=x {words}".split()[1:])
+        values = recipe.with_defaults(given)
+        values |= NodeSurvey(recipe, []).gather(values, Cib.from_bytes(xml.encode()))[0]
+        return recipe.render(recipe.template_variables(values))
+
+    existing = '<primitive id="x-drbd"/>'
+    assert "drbd-ipsec" in render("")
+    assert "drbd-ipsec" not in render("", "encryption=none")
+    assert "drbd-ipsec" not in render(existing)
+    assert "Optional: x-encryption:start x-disk:start" in render(existing, "encryption=ipsec")
 
 
 def test_the_owner_of_the_data_must_have_one_number():

@@ -35,6 +35,7 @@ NOT_RUN = {
     ),
     "need a database; in machines/test_postgresql*": ("postgresql",),
     "needs a database; in live/test_database_migration": ("recipe release",),
+    "needs a database; in live/test_database_encryption": ("galera",),
     "need a guest; in shell/commands/test_vm and machines/test_vm": ("vm",),
     "need a volume; in sim/resources/test_volume_commands": ("volume",),
     "need a job's runner; in live/test_jobs": ("job",),

@@ -32,6 +32,12 @@ node.</longdesc>
 <shortdesc lang="en">Remote libvirt URI</shortdesc>
 <content type="string" default="qemu+ssh://%n/system"/>
 </parameter>
+<parameter name="encryption" reloadable="1">
+<longdesc lang="en">tunnel sends the guest's memory through the SSH or TLS connection of remoteuri,
+unless migrate_options has --tls. none uses a faster connection in clear text. The recipe sets tunnel.</longdesc>
+<shortdesc lang="en">Encryption of live migration</shortdesc>
+<content type="string" default="none"/>
+</parameter>
 <parameter name="migrateuri" reloadable="1">
 <longdesc lang="en">The URI to which the guest's memory is sent, such as tcp://%n-migration for a
 dedicated network. By default, libvirt uses the target's host name.</longdesc>

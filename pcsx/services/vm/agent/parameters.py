@@ -17,6 +17,8 @@ from pcsx.services.ocf.call import (
 LOCAL_QEMU: Final = r"qemu(\+unix)?:///system(\?.*)?"
 """The connections whose guests are processes of this host, which the agent needs as evidence."""
 REMOTE_URI: Final = "qemu+ssh://%n/system"
+_ENCRYPTED_URI: Final = r"qemu(\+(ssh|libssh2?|tls))?://"
+_NEED_OWN_CONNECTION: Final = ("--migrateuri", "--parallel", "--postcopy")
 _UUID: Final = r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}"
 
 
@@ -28,6 +30,21 @@ def meta(name: str) -> str:
 def is_true(text: str) -> bool:
     """Return whether *text* is one of the cluster's spellings of true."""
     return text.lower() in ("true", "yes", "y", "on", "1")
+
+
+def _add_tunnel(options: list[str]) -> list[str]:
+    """Return *options* with those that send the guest's memory through libvirt's connection."""
+    conflicts = [word for word in options if word.partition("=")[0] in _NEED_OWN_CONNECTION]
+    if not re.match(_ENCRYPTED_URI, get_parameter("remoteuri", REMOTE_URI)):
+        conflicts.append("a remoteuri without SSH or TLS")
+
+    if conflicts:
+        raise ActionFailed(
+            f"an encrypted migration cannot use {conflicts[0]}; add --tls to migrate_options, or "
+            "set encryption=none",
+            NOT_CONFIGURED,
+        )
+    return [*(word for word in ("--p2p", "--tunnelled") if word not in options), *options]
 
 
 class GuestParameters:
@@ -65,13 +82,15 @@ class GuestParameters:
         return f"{uri}{'&' if '?' in uri else '?'}no_tty=1"  # ssh must not wait for a password
 
     def migrate_options(self, node: str) -> list[str]:
-        """Return the administrator's options for `virsh migrate` to *node*."""
+        """Return the options for `virsh migrate` to *node* that follow from the parameters."""
         try:
             options = shlex.split(get_parameter("migrate_options"))
         except ValueError as error:
             raise ActionFailed(f"migrate_options is invalid ({error})", NOT_CONFIGURED) from None
         if uri := get_parameter("migrateuri"):
             options += ("--migrateuri", uri)
+        if get_parameter("encryption") == "tunnel" and "--tls" not in options:
+            options = _add_tunnel(options)
         return [option.replace("%n", node) for option in options]
 
     def validate(self) -> None:
@@ -84,6 +103,8 @@ class GuestParameters:
             reason = f"migration_downtime must be in milliseconds, not '{self.downtime_ms}'"
         elif self.shutdown_mode not in ("", "acpi", "agent", "destroy"):
             reason = f"shutdown_mode must be acpi, agent or destroy, not '{self.shutdown_mode}'"
+        elif get_parameter("encryption", "none") not in ("tunnel", "none"):
+            reason = "encryption must be tunnel or none"
         else:
             return
         raise ActionFailed(reason, NOT_CONFIGURED)

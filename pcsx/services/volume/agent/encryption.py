@@ -26,12 +26,13 @@ from pcsx.system import agent_key
 
 from .closed_connections import discard_unsent_data
 from .esp_socket import hold_socket, release_socket
-from .ipsec import KEY_BYTES, Ipsec, IpsecPolicy, SecurityAssociation
+from .ipsec import KEY_BYTES, Ipsec, IpsecPolicy, SecurityAssociation, family_of
 from .key_exchange import NONCE_BYTES, KeyMemory, LinkEnds, LinkOffer, plan_keys
 from .port_filter import check_filter, close_port, open_port
 
 TRUST_FILE: Final = "/etc/pcsx/trust-local-users"
 _DIRECTORY: Final = f"{RUN_DIRECTORY}/.links"
+_PROBE_PORT: Final = 1
 _NO_NFTABLES: Final = (errno.EOPNOTSUPP, errno.EPROTONOSUPPORT, errno.EAFNOSUPPORT)
 
 
@@ -62,10 +63,13 @@ class _Notes(NamedTuple):
     socket_holder: int = 0
 
 
-def protect(link: MirrorLink) -> MirrorLinkState:
+def protect(
+    link: MirrorLink, *, encrypts: bool = True, drops_clear_text: bool = True
+) -> MirrorLinkState:
     """Drop all clear text on the link's port, and take the next step towards agreed keys.
 
-    Raise `ActionFailed` if the port is not protected. DRBD must then not use it.
+    Raise `ActionFailed` if the port is not protected. DRBD must then not use it. The options put
+    off either half, for a connection that is in use in clear text.
     """
     ends = LinkEnds(link.name, link.port, _pack(link.address), _pack(link.peer_address))
     if ends.peer and len(ends.peer) != len(ends.local):
@@ -79,7 +83,8 @@ def protect(link: MirrorLink) -> MirrorLinkState:
 
             # Those for a former peer stay, because DRBD may still be sending to it.
             for policy in _list_policies(ends) - ipsec.list_policies():
-                ipsec.add_policy(policy)
+                if drops_clear_text if policy.is_inbound else encrypts:
+                    ipsec.add_policy(policy)
 
             filter_fault = _keep_users_out(ends)
             try:
@@ -92,6 +97,30 @@ def protect(link: MirrorLink) -> MirrorLinkState:
         raise ActionFailed(text) from None
     except OSError as error:
         raise ActionFailed(_explain(error)) from None
+
+
+def has_received(link: MirrorLink) -> bool:
+    """Return whether an encrypted packet has arrived from the peer. Raise `OSError`."""
+    packets = Ipsec(_reqid(link.name)).list_associations()
+    return any(count for sa, count in packets.items() if sa.source == _pack(link.peer_address))
+
+
+def send_probe(link: MirrorLink) -> None:
+    """Send the peer one encrypted packet, which opens a connection to a port that nobody uses."""
+    ipsec = Ipsec(_reqid(link.name))
+    local = _pack(link.address)
+    peer = _pack(link.peer_address)
+    policy = IpsecPolicy(False, source=local, destination=peer, destination_port=_PROBE_PORT)
+
+    # Another link may be probing now. The next call tries again.
+    with contextlib.suppress(OSError), socket.socket(family_of(local)) as probe:
+        ipsec.add_policy(policy)
+        try:
+            probe.setblocking(False)
+            probe.bind((link.address, 0))
+            probe.connect_ex((link.peer_address, _PROBE_PORT))
+        finally:
+            ipsec.delete_policy(policy)
 
 
 def check_kernel(name: str, address: str) -> None:
