@@ -41,7 +41,7 @@ def count_entries(*roots: object) -> Counter[str]:
             slots = [name for base in kind.__mro__ for name in vars(base).get("__slots__", ())]
             for name in (*slots, *getattr(value, "__dict__", ())):
                 # An entry of a collection counts towards the attribute that holds the collection.
-                is_entry = sizes[owner] > 8
+                is_entry = sizes[owner] > 8 and not owner.startswith("Parts.")
                 label = owner if is_entry else f"{kind.__name__}.{name}"
                 queue.append((label, getattr(value, name, None)))
     return sizes

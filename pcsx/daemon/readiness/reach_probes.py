@@ -172,7 +172,8 @@ class ReachProbes(MemberPart):
             return []
 
         resource = record.resource.partition(":")[0]
-        if sender == self._cluster_state.me and record.task == "start":
+        is_own_start = sender == self._cluster_state.me and record.task == "start"
+        if is_own_start and resource in self._endpoints:
             self._arrivals.record_start(resource)
 
         for id, endpoint in self._endpoints.items():
