@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 SIZE: Final = 1 << 30
 _EPOCH_S: Final = 1_800_000_000
 _TOOL_MS: Final = 60_000
-_QUERIES: Final = {"--query", "--partition", "nodelist"}
+_QUERIES: Final = {"--query", "--partition", "nodelist", "pcsx.lineage"}
 _MODULES: Final = [
     import_module(f"{agent.__name__}.{name}")
     for _, name, _ in pkgutil.iter_modules(agent.__path__)
@@ -290,4 +290,11 @@ class Surroundings:
         )
 
 
-_WITHOUT_EFFECT: Final = ("seal", "detach_files", "load_module", "_validate", "unprotect")
+_WITHOUT_EFFECT: Final = (
+    "seal",
+    "detach_files",
+    "load_module",
+    "_validate",
+    "unprotect",
+    "keep_flushing",
+)

@@ -77,7 +77,7 @@ def test_sigterm_waits_until_the_state_is_archived():
     cluster.until(lambda: stop.ok, 30_000)
     node = cluster.machines[2].node
     now = node.life_cycle.now
-    (discard,) = node.life_cycle.destroy(lambda _reply, _last: [], now)
+    *_, discard = node.life_cycle.destroy(lambda _reply, _last: [], now)
     assert ExitDaemon(0) not in node.step(Terminate(), now)
     assert ExitDaemon(0) in node.step(Stored(discard.ticket), now)
 
