@@ -104,6 +104,17 @@ class Admissions:
             effects += self._clear_left_running(record, now, at_rest)
         return effects
 
+    def end_lost_guests(self, now: Now) -> list[CommitFact]:
+        """Return the entries to commit, if a guest that was leaving has ended with its machine.
+
+        Such a guest is not connected again, so nothing else would ever replace its status.
+        """
+        is_due = any(
+            not node.present and SHUTDOWN in node.attributes and self._has_machine_stopped(id)
+            for id, node in self._cluster_state.node_table.nodes.items()
+        )
+        return self.entries_to_commit(now, at_rest=False) if is_due else []
+
     def _has_ended_with_machine(self, id: int) -> bool:
         """Return whether *id* is a guest or bundle node whose status has outlived its machine.
 

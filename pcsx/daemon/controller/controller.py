@@ -197,6 +197,10 @@ class Controller:
             effects.append(Note("controller", f"acting as DC, term {self.cluster_state.term}"))
 
         self._take_evidence(event, now)
+        if isinstance(event, OperationReported) and event.record.task == "stop":
+            # The machine of a guest may be started again in this very step.
+            effects += self._admissions.end_lost_guests(now)
+
         effects += self._handle(event, now)
         if is_new_dc or isinstance(event, ReplanNeeded | MembershipChanged | Planned):
             effects += self._reprobes.update_scopes(now)
