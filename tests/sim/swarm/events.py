@@ -26,6 +26,8 @@ _ROLES: Final = ("promotable",)
 _MONITOR: Final = ("monitor",)
 _TICKET: Final = ("ticket",)
 _VOLUME: Final = ("volume",)
+_RENAMES: Final = ("administrators", "admin-rename")
+"""A renamed node's copy is rebuilt, so losing the other one meanwhile would leave none."""
 _WATCHDOG: Final = ("watchdog",)
 _LEASES: Final = ("watchdog-fencing",)
 
@@ -143,8 +145,8 @@ FAULTS: Final = (
     # --- volumes
     _fault(volumes.cut_mirror, _VOLUME, share=0.3),
     _fault(volumes.cut_mirror_and_crash, _VOLUME, share=0.3),
-    _fault(volumes.fail_copy, _VOLUME, share=0.2, needs_cleanup=True),
-    _fault(volumes.erase_copy, _VOLUME, share=0.2),
+    _fault(volumes.fail_copy, _VOLUME, share=0.2, needs_cleanup=True, excludes=_RENAMES),
+    _fault(volumes.erase_copy, _VOLUME, share=0.2, excludes=_RENAMES),
     _fault(volumes.relocate_copy, _VOLUME, share=0.2),
     _fault(volumes.delete_record, _VOLUME, share=0.1),
 
