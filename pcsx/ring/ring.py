@@ -593,6 +593,12 @@ class Ring:
     # --- the configuration ------------------------------------------------------------------------
 
     def _on_config(self, config: RingConfig, behind: bool) -> None:
+        # A move that is committed is over. If it were kept, it would undo a later move back.
+        committed = {node.id: node.addresses for node in self.log.committed_config.nodes}
+        self._addresses = {
+            id: (old, new) for id, (old, new) in self._addresses.items() if committed.get(id) != new
+        }
+
         self._configure_heart(config, behind=behind)
         self._changed_config = config
         self._check_feature_levels()
