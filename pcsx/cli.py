@@ -143,7 +143,7 @@ def _module_of(command: str) -> ModuleType:
     name = command.replace("-", "_")
     if command in _list_general_commands():
         return import_module(f"{PACKAGE}.{name}")
-    return import_module(f"pcsx.services.{name}.commands")
+    return import_module(f"pcsx.shell.services.{name}.commands")
 
 
 def _is_terminal() -> bool:

@@ -75,8 +75,6 @@ LAYERS = {
     "pcsx.services.model": 1,
     "pcsx.services.catalog": 1,
     "pcsx.services.ocf": 2,
-    "pcsx.services.recipes": 5,
-    "pcsx.services.databases": 5,
     "pcsx": 0,
 }
 """The longest name that fits decides."""
@@ -89,10 +87,6 @@ SERVICE_LAYERS = {
     "agent": 2,
     "adapter": 2,
     "probe": 2,
-    "recipe": 5,
-    "parts": 5,
-    "via": 5,
-    "commands": 5,
     "runner": 5,  # an agent that is a client of the daemon
 }
 """The layer of a file or folder in a service's folder, by the first word of its name.
@@ -135,7 +129,7 @@ SHELL_FLOORS = (
     ("change", "history"),
     ("editing", "procedures", "pacemaker"),
     ("takeover", "demo"),
-    ("services",),  # the recipes and commands in `pcsx/services/`
+    ("services",),
     ("invocation",),
     ("monitor",),
     ("completion", "compat"),
@@ -199,14 +193,14 @@ def name_of(file: Path) -> str:
 
 def service_file_of(module: str) -> str:
     """Return the first word of the name of *module* within a service's folder; else ""."""
-    match module.split("."):
+    match module.replace(".shell.", ".").split("."):
         case ["pcsx", "services", folder, name, *_] if folder in SERVICES:
             return name.partition("_")[0]
     return ""
 
 
 def layer_of(module: str) -> int:
-    if file := service_file_of(module):
+    if module.startswith("pcsx.services.") and (file := service_file_of(module)):
         return SERVICE_LAYERS.get(file, 3)
     fits = [name for name in LAYERS if module == name or module.startswith(name + ".")]
     return LAYERS[max(fits, key=len)]
@@ -292,6 +286,12 @@ def test_imports_go_down_the_layers():
         assert not wrong, f"{module} imports upward: {wrong}"
 
 
+def test_services_do_not_import_the_shell():
+    for module, name in every_import():
+        if module.startswith("pcsx.services"):
+            assert not name.startswith("pcsx.shell"), f"{module} imports {name}"
+
+
 STRANGERS = (
     ("pcsx.ring", "pcsx.cib"),
     ("pcsx.ring", "pcsx.agents"),
@@ -310,8 +310,8 @@ def test_sides_do_not_know_each_other(sides: tuple[str, str]):
         if (here, there) == ("pcsx.ring", "pcsx.pe"):
             continue
         for file in FILES:
-            if as_in_shell(name_of(file)).startswith(here):
-                wrong = [name for name in ours(file) if as_in_shell(name).startswith(there)]
+            if name_of(file).startswith(here):
+                wrong = [name for name in ours(file) if name.startswith(there)]
                 assert not wrong, f"{name_of(file)} imports {wrong}"
 
 
@@ -398,20 +398,13 @@ def place_of(module: str) -> tuple[int, str]:
     return max(fits, key=lambda place: len(place[1]))
 
 
-def as_in_shell(module: str) -> str:
-    """Return the name of *module*, with the services' recipes and commands as part of the shell."""
-    if module.startswith("pcsx.services.") and layer_of(module) == 5:
-        return module.replace("pcsx.", "pcsx.shell.", 1)
-    return module
-
-
 @pytest.mark.parametrize("package", ["pcsx.daemon.", "pcsx.shell."])
 def test_folders_import_only_lower_floors(package: str):
     """So they form no cycle, and no part of the daemon knows another, `Member` or `Brain`."""
     for module, name in every_import():
-        if as_in_shell(module).startswith(package) and as_in_shell(name).startswith(package):
-            here = place_of(as_in_shell(module))
-            there = place_of(as_in_shell(name))
+        if module.startswith(package) and name.startswith(package):
+            here = place_of(module)
+            there = place_of(name)
             assert there == here or there[0] < here[0], f"{module} imports {name}"
 
 
@@ -490,7 +483,7 @@ def test_no_commit_bypasses_the_review():
     committers = {
         f"{name_of(file).removeprefix('pcsx.')}.{function.name}"
         for file in FILES
-        if as_in_shell(name_of(file)).startswith(("pcsx.shell", "pcsx.web", "pcsx.cli"))
+        if name_of(file).startswith(("pcsx.shell", "pcsx.web", "pcsx.cli"))
         and "ommit(" in file.read_text()
         for top in tree_of(file).body
         for function in (top.body if isinstance(top, ast.ClassDef) else [top])
@@ -503,9 +496,12 @@ def test_only_procedures_commit_unreviewed_steps():
     users = count_by_module(re.compile(r"\bcommit_step\b"))
     assert {name for name in users if not name.startswith("pcsx.shell.procedures")} == {
         "pcsx.shell.change.temporary",
-        "pcsx.services.databases.adoption",  # reviewed as a whole before its first step
-        "pcsx.services.databases.release",  # leaves the servers running, which the review refuses
-        "pcsx.services.volume.commands.release",  # likewise keeps a service without its volume
+        # Reviewed as a whole before its first step.
+        "pcsx.shell.services.databases.adoption",
+        # Leaves the servers running, which the review refuses.
+        "pcsx.shell.services.databases.release",
+        # Likewise keeps a service without its volume.
+        "pcsx.shell.services.volume.commands.release",
     }
 
 
@@ -527,7 +523,7 @@ NAMING_AN_AGENT = {
 """The only modules outside a service's folder that may compare with, or use, its agent's name."""
 IMPORTING_A_SERVICE = {
     "pcsx.services.app.config": "the daemon itself runs the unit of a command, without the agent",
-    "pcsx.services.hetzner.commands.membership": "setup, joining and removal keep the server IDs",
+    "pcsx.shell.services.hetzner.commands.membership": "setup, join and removal keep server IDs",
     "pcsx.services.job.config": "the logs and the comparison of files need the units of a job",
     "pcsx.services.job.swapping": "a command that a job runs records its stop of the service",
     "pcsx.services.nfs.rules": "`change/review.py` lists all rules, in their order",

@@ -56,15 +56,16 @@ _FOLDER_OF: Final = {
 AGENTS: Final = tuple(_FOLDER_OF)
 
 
-def import_from_services(module: str) -> list[ModuleType]:
+def import_from_services(module: str, package: str = "pcsx.services") -> list[ModuleType]:
     """Import the *module*, such as `readiness`, of each service that has one.
 
     Call this at the top of a module. A daemon that did so later might get the files of an upgrade.
     """
+    (directory,) = import_module(package).__path__
     return [
-        import_module(f"pcsx.services.{folder}.{module}")
+        import_module(f"{package}.{folder}.{module}")
         for folder in SERVICES
-        if os.path.exists(f"{DIRECTORY}/{folder}/{module}.py")
+        if os.path.exists(f"{directory}/{folder}/{module}.py")
     ]
 
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from pcsx.readiness.machine.units import UnitNeeds
-from pcsx.services.app.recipe import RECIPE
-from pcsx.services.recipes.survey import NodeSurvey
+from pcsx.shell.services.app.recipe import RECIPE
+from pcsx.shell.services.recipes.survey import NodeSurvey
 from tests.services.recipes.disk_recipes_support import machine
 
 

@@ -9,15 +9,18 @@ from pathlib import Path
 from pcsx.services import catalog
 from pcsx.services.catalog import AGENTS, SERVICES, import_from_services
 from pcsx.services.model import parse_key
-from pcsx.services.recipes.catalog import RECIPES
+from pcsx.shell.services.recipes.catalog import RECIPES
 
 DIRECTORY = Path(catalog.DIRECTORY)
-SHARED_FOLDERS = {"databases", "ocf", "recipes"}
+SHELL_DIRECTORY = DIRECTORY.parent / "shell/services"
 
 
 def test_each_folder_is_in_the_catalog():
     folders = {file.parent.name for file in DIRECTORY.glob("*/*.py")}
-    assert folders - SHARED_FOLDERS == SERVICES.keys()
+    assert folders - {"ocf"} == SERVICES.keys()
+
+    folders = {file.parent.name for file in SHELL_DIRECTORY.glob("*/*.py")}
+    assert folders - {"databases", "recipes"} <= SERVICES.keys()
 
 
 def test_each_agent_is_described_once():
@@ -67,6 +70,7 @@ def test_descriptions_agree_with_the_files_of_their_folders():
         assert all((folder / program).is_file() for program in programs), name
         assert (folder / "agent").is_dir() == ("agent/__main__.py" in programs), name
         assert (folder / "adapter.py").exists() == has_adapter, name
-        assert any(folder.glob("commands*")) == bool(service.command_summary), name
+        assert any(SHELL_DIRECTORY.glob(f"{name}/commands*")) == bool(service.command_summary), name
         # As a package, such a module would not be found.
-        assert not any((folder / n).is_dir() for n in ("recipe", "readiness", "problems")), name
+        assert not any((folder / n).is_dir() for n in ("readiness", "problems")), name
+        assert not (SHELL_DIRECTORY / name / "recipe").is_dir(), name

@@ -34,12 +34,16 @@ print(json.dumps([faults, find_endpoints([vip, server], {"server": []})["vip"].p
 def python(tmp_path: Path):
     """Return a function that runs Python in a copy of pcsx that has the example service."""
     services = tmp_path / "pcsx/services"
-    services.mkdir(parents=True)
-    for entry in (*ROOT.glob("pcsx/*"), *ROOT.glob("pcsx/services/*"), ROOT / "tests"):
-        if entry.name not in ("services", "catalog.py", "__pycache__"):
-            (tmp_path / entry.relative_to(ROOT)).symlink_to(entry)
+    for folder in ("pcsx", "pcsx/services", "pcsx/shell", "pcsx/shell/services"):
+        (tmp_path / folder).mkdir()
+        for entry in (ROOT / folder).iterdir():
+            is_catalog = entry == ROOT / "pcsx/services/catalog.py"
+            if entry.name not in ("services", "shell", "__pycache__") and not is_catalog:
+                (tmp_path / folder / entry.name).symlink_to(entry)
 
-    (services / "example").symlink_to(ROOT / "tests/services/example")
+    (tmp_path / "tests").symlink_to(ROOT / "tests")
+    for folder in (services, tmp_path / "pcsx/shell/services"):
+        (folder / "example").symlink_to(ROOT / "tests/services/example")
     catalog = (ROOT / "pcsx/services/catalog.py").read_text()
     (services / "catalog.py").write_text(catalog.replace('"stock",', '"stock", "example",'))
 

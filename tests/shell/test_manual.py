@@ -18,8 +18,8 @@ from pathlib import Path
 
 import pytest
 
-from pcsx.services.recipes.catalog import RECIPES
 from pcsx.shell.core.words import split_leading
+from pcsx.shell.services.recipes.catalog import RECIPES
 from tests.shell.advised_commands_support import ROOT, texts, wrong_with
 from tests.shell.demo_cluster import DemoCluster, demo
 from tests.shell.manual_support import DOCS, PAGES, commands, run_on_a_file

@@ -234,7 +234,7 @@ def destroy(run: Run, words: list[str]) -> None:
 def _warn_of_data(run: Run) -> None:
     from pcsx.cib.edit import read
     from pcsx.services.catalog import VOLUME_AGENTS
-    from pcsx.services.databases.release import find_databases
+    from pcsx.shell.services.databases.release import find_databases
 
     try:
         cib = run.source.cib()

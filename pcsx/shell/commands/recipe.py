@@ -1,6 +1,6 @@
 """`pcsx recipe`: create the resources of a common service from a few parameters, as one change.
 
-`services/recipes/` defines what a recipe is, and has the steps of a run.
+`shell/services/recipes/` defines what a recipe is, and has the steps of a run.
 """
 
 from __future__ import annotations
@@ -10,11 +10,11 @@ from typing import Final
 import click
 
 from pcsx.change.intent import Intent
-from pcsx.services.recipes.catalog import RECIPES, recipe_named
-from pcsx.services.recipes.template import Values
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
+from pcsx.shell.services.recipes.catalog import RECIPES, recipe_named
+from pcsx.shell.services.recipes.template import Values
 
 _PLAN: Final = {"plan": "Show what would be done, without changing anything."}
 
@@ -69,8 +69,8 @@ def show(run: Run, words: list[str]) -> None:
     """
     recipe = recipe_named(words[0])
     if words[1:]:
-        from pcsx.services.recipes.survey import NodeSurvey
         from pcsx.shell.agents.machine_facts import local_facts
+        from pcsx.shell.services.recipes.survey import NodeSurvey
 
         survey = NodeSurvey(recipe, [local_facts()])
         values, _ = survey.defaults(_parse_arguments(words[1:]))
@@ -146,7 +146,7 @@ def run_recipe(run: Run, words: list[str]) -> None:
     Example:
         pcsx recipe run web id=shop ip=192.0.2.80
     """
-    from pcsx.services.recipes.applying import RecipeRun
+    from pcsx.shell.services.recipes.applying import RecipeRun
 
     if run.flag("plan"):
         run.take({"dry-run": True})
@@ -177,6 +177,6 @@ def release(run: Run, words: list[str]) -> None:
     Example:
         pcsx recipe release db
     """
-    from pcsx.services.databases.release import DatabaseRelease
+    from pcsx.shell.services.databases.release import DatabaseRelease
 
     DatabaseRelease(run, words[0]).carry_out()

@@ -29,7 +29,7 @@ def offers(
             for configured in facts.of_kinds("clone"):
                 yield Suggestion(configured.id, configured.text)
         case ["recipe", "run" | "show"]:
-            from pcsx.services.recipes.catalog import RECIPES
+            from pcsx.shell.services.recipes.catalog import RECIPES
 
             for recipe in RECIPES.values():
                 yield Suggestion(recipe.name, recipe.summary)
@@ -39,7 +39,7 @@ def offers(
             _,
             *arguments,
         ]:
-            from pcsx.services.recipes.catalog import RECIPES
+            from pcsx.shell.services.recipes.catalog import RECIPES
 
             taken = {word.partition("=")[0] for word in arguments}
             if name in RECIPES:

@@ -8,7 +8,7 @@ import pytest
 from pcsx.cib.document import Cib
 from pcsx.errors import Severity
 from pcsx.readiness.machine.facts import MachineFacts
-from pcsx.services.app.parts_data import DataChoice, find_data_directories
+from pcsx.shell.services.app.parts_data import DataChoice, find_data_directories
 
 STATE = "mosquitto redis nginx unbound haproxy mysql postgresql db nfs-data"
 DIRECTORIES = {"/srv/wiki", "/opt/proxy", *(f"/var/lib/{name}" for name in STATE.split())}

@@ -6,9 +6,9 @@ import pytest
 
 from pcsx.cib.edit.read import every_parameter
 from pcsx.errors import Refused, Severity
-from pcsx.services.app.recipe import RECIPE
 from pcsx.services.compose.config_stack import LocalImage, StackFault, StackInspection, StackMount
-from pcsx.services.compose.parts import ComposeStack
+from pcsx.shell.services.app.recipe import RECIPE
+from pcsx.shell.services.compose.parts import ComposeStack
 from tests.services.compose.node_support import DB, FILES, SHOP, fake_node
 
 COMMAND = "recipe app shop compose=/srv/shop/compose.yaml data=none"
@@ -35,7 +35,7 @@ def errors(*inspections, **given):
 
 @pytest.fixture
 def shop(shell, monkeypatch):
-    monkeypatch.setattr("pcsx.services.compose.parts.inspect_stack", inspect_by_directory)
+    monkeypatch.setattr("pcsx.shell.services.compose.parts.inspect_stack", inspect_by_directory)
     return shell
 
 

@@ -10,13 +10,17 @@ import pytest
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.properties import set_properties
 from pcsx.errors import Failed, Severity
-from pcsx.services.databases import adoption
-from pcsx.services.databases.adoption import DatabaseAdoption, ExistingServers, describe_undone
-from pcsx.services.databases.handover import AgentCaller, with_handover, without_database
-from pcsx.services.databases.release import DatabaseRelease, _read_result, find_tied_resources
 from pcsx.services.ocf.handover import no_server
-from pcsx.services.recipes.existing_servers import check_added_servers, find_existing_servers
-from pcsx.services.recipes.survey import NodeSurvey
+from pcsx.shell.services.databases import adoption
+from pcsx.shell.services.databases.adoption import (
+    DatabaseAdoption,
+    ExistingServers,
+    describe_undone,
+)
+from pcsx.shell.services.databases.handover import AgentCaller, with_handover, without_database
+from pcsx.shell.services.databases.release import DatabaseRelease, _read_result, find_tied_resources
+from pcsx.shell.services.recipes.existing_servers import check_added_servers, find_existing_servers
+from pcsx.shell.services.recipes.survey import NodeSurvey
 from pcsx.shell.sources.live import LiveSource
 from tests.shell.support import Shell, shell
 

@@ -9,10 +9,10 @@ import pytest
 
 from pcsx.common.health import AgentHealth, warning
 from pcsx.errors import Failed
-from pcsx.services.databases import switchover
-from pcsx.services.databases.switchover import require_promotable
 from pcsx.services.postgresql.agent.replica import SCORE, SCORE_LAGGING, SCORE_PAUSED
-from pcsx.services.postgresql.commands.database import ServerStatus
+from pcsx.shell.services.databases import switchover
+from pcsx.shell.services.databases.switchover import require_promotable
+from pcsx.shell.services.postgresql.commands.database import ServerStatus
 from pcsx.values import INFINITY
 
 REPLICA = ServerStatus("n2", False, warning("its reason"))

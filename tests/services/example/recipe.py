@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Final
 
-from pcsx.services.recipes.common_parts import ClientCheck, GroupPart, UnitServer
-from pcsx.services.recipes.recipe import Recipe
-from pcsx.services.recipes.template import service_values
-from pcsx.services.virtual_ip.parts import ADDRESS_VALUES, VirtualAddress
+from pcsx.shell.services.recipes.common_parts import ClientCheck, GroupPart, UnitServer
+from pcsx.shell.services.recipes.recipe import Recipe
+from pcsx.shell.services.recipes.template import service_values
+from pcsx.shell.services.virtual_ip.parts import ADDRESS_VALUES, VirtualAddress
 
 _VALUES: Final = f"""ip: the virtual IPs, separated by commas
     {ADDRESS_VALUES}

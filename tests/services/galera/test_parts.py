@@ -6,8 +6,8 @@ import pytest
 
 from pcsx.cib.document import Cib
 from pcsx.errors import Refused
-from pcsx.services.recipes.catalog import RECIPES
-from pcsx.services.recipes.survey import NodeSurvey
+from pcsx.shell.services.recipes.catalog import RECIPES
+from pcsx.shell.services.recipes.survey import NodeSurvey
 from tests.services.recipes.replicated_recipes_support import GALERA, machine
 
 SERVER = '<primitive id="db-server" class="ocf" provider="heartbeat" type="galera"/>'

@@ -9,9 +9,9 @@ import pytest
 from pcsx.cib.edit import nodes, read
 from pcsx.errors import Failed, Refused
 from pcsx.protocol import GetStatus, ProbeDevices
-from pcsx.services.hetzner.commands import device, membership
-from pcsx.services.hetzner.commands.device import HetznerCredentials
 from pcsx.shell.core.run import Run
+from pcsx.shell.services.hetzner.commands import device, membership
+from pcsx.shell.services.hetzner.commands.device import HetznerCredentials
 from tests.rigs.hetzner.cloud import READ_ONLY_TOKEN, TOKEN
 from tests.services.hetzner.cloud_support import EMPTY_CIB
 

@@ -6,7 +6,7 @@ from pcsx.cib.edit import resources
 from pcsx.errors import Refused
 from pcsx.services.hetzner.config import FENCE_AGENT
 from pcsx.services.hetzner.service import ADDRESS_AGENT
-from pcsx.services.hetzner.via import VIA
+from pcsx.shell.services.hetzner.via import VIA
 from tests.services.hetzner.cloud_support import EMPTY_CIB
 
 DEVICE = resources.PrimitiveDraft("hetzner", ("stonith", "", FENCE_AGENT))

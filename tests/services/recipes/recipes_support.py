@@ -6,8 +6,8 @@ import fnmatch
 import json
 
 from pcsx.readiness.machine.facts import MachineFacts
-from pcsx.services.recipes.catalog import RECIPES
-from pcsx.services.recipes.survey import NodeSurvey
+from pcsx.shell.services.recipes.catalog import RECIPES
+from pcsx.shell.services.recipes.survey import NodeSurvey
 
 DEBIAN = {"/etc/os-release": "ID=debian"}
 ADDRESSES = [{"ifname": "eth0", "addr_info": [{"local": "192.0.2.1", "prefixlen": 24}]}]

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from pcsx.services.recipes.catalog import RECIPES
-from pcsx.services.recipes.survey import NodeSurvey
+from pcsx.shell.services.recipes.catalog import RECIPES
+from pcsx.shell.services.recipes.survey import NodeSurvey
 from tests.pe.small import cluster, primitive
 
 

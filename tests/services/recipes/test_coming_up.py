@@ -7,9 +7,9 @@ from types import SimpleNamespace
 import pytest
 
 from pcsx.errors import Failed, TimedOut
-from pcsx.services.recipes import coming_up
 from pcsx.shell.core.run import Run
 from pcsx.shell.procedures.blockers import Blocker
+from pcsx.shell.services.recipes import coming_up
 
 
 class Scripted(coming_up.ComingUp):

@@ -6,8 +6,8 @@ import pytest
 
 from pcsx.cib.document import Cib
 from pcsx.errors import Refused, Severity
-from pcsx.services.recipes.catalog import RECIPES
-from pcsx.services.recipes.survey import NodeSurvey
+from pcsx.shell.services.recipes.catalog import RECIPES
+from pcsx.shell.services.recipes.survey import NodeSurvey
 from tests.services.recipes.disk_recipes_support import (
     CONF,
     DUMP,

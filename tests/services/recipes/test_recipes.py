@@ -7,11 +7,11 @@ import pytest
 from pcsx.errors import Failed, Refused, Severity
 from pcsx.protocol import RunAgent
 from pcsx.readiness.machine.facts import MachineFacts
-from pcsx.services.recipes.catalog import RECIPES
-from pcsx.services.recipes.survey import NodeSurvey
 from pcsx.shell.agents.machine_facts import local_facts
 from pcsx.shell.agents.runs import run_without_daemon
 from pcsx.shell.crm import read
+from pcsx.shell.services.recipes.catalog import RECIPES
+from pcsx.shell.services.recipes.survey import NodeSurvey
 from tests.pe.small import cluster
 from tests.services.recipes.recipes_support import DEBIAN, machine, surveyed
 from tests.shell.support import Shell

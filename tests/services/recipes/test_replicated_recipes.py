@@ -7,8 +7,8 @@ import pytest
 from pcsx.errors import Refused
 from pcsx.readiness.machine import agents
 from pcsx.readiness.start_checks import StartCheck
-from pcsx.services.recipes.catalog import RECIPES
-from pcsx.services.recipes.survey import NodeSurvey
+from pcsx.shell.services.recipes.catalog import RECIPES
+from pcsx.shell.services.recipes.survey import NodeSurvey
 from tests.services.recipes.replicated_recipes_support import (
     CONFIG,
     GALERA,

@@ -8,9 +8,9 @@ import pytest
 
 from pcsx.errors import Failed, Refused
 from pcsx.readiness.machine.facts import MachineFacts
-from pcsx.services.recipes.catalog import RECIPES
-from pcsx.services.recipes.survey import NodeSurvey
 from pcsx.shell.crm import read
+from pcsx.shell.services.recipes.catalog import RECIPES
+from pcsx.shell.services.recipes.survey import NodeSurvey
 from tests.services.recipes.recipes_support import machine
 from tests.shell.support import Shell
 

@@ -15,13 +15,13 @@ from pcsx.errors import Failed, Severity
 from pcsx.readiness.machine import agents
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.start_checks import StartCheck
-from pcsx.services.recipes.catalog import RECIPES
-from pcsx.services.recipes.survey import NodeSurvey
-from pcsx.services.vm.commands.conversion import translate_parameters
-from pcsx.services.vm.commands.definitions import refuse_second_resource
 from pcsx.services.vm.domain_xml import compact_xml, indented_xml
 from pcsx.services.vm.service import VIRTUAL_DOMAIN, VM_AGENT
 from pcsx.shell.crm import read
+from pcsx.shell.services.recipes.catalog import RECIPES
+from pcsx.shell.services.recipes.survey import NodeSurvey
+from pcsx.shell.services.vm.commands.conversion import translate_parameters
+from pcsx.shell.services.vm.commands.definitions import refuse_second_resource
 from pcsx.text.redact import redacted
 from tests.rigs.libvirt import domain_xml, uuid_of
 from tests.shell.support import Shell

@@ -8,7 +8,7 @@ from lxml import etree
 from pcsx.cib.document import Cib, parse_tree
 from pcsx.cib.edit import read
 from pcsx.errors import Finding
-from pcsx.services.volume.parts import MirroredData
+from pcsx.shell.services.volume.parts import MirroredData
 from tests.change.support import live
 from tests.services.volume.nodes_support import DIRECTORY, RECIPE, SHOP, content, site
 
@@ -44,7 +44,7 @@ def test_user_chooses_between_different_data(site):
 
 def test_running_node_is_the_source_unless_its_directory_is_empty(site, monkeypatch):
     site.must(SHOP)
-    monkeypatch.setattr("pcsx.services.volume.parts_plan.nodes_of", lambda *_: ["n2"])
+    monkeypatch.setattr("pcsx.shell.services.volume.parts_plan.nodes_of", lambda *_: ["n2"])
     site.n1.data[DIRECTORY] = content("left behind by a failover")
     assert "no data on n2" in site.refused(f"{RECIPE} --update")
 
@@ -216,7 +216,9 @@ def test_refused_recipe_starts_again_only_after_a_change_of_resources(
         checks.append(None)
         return [Finding.error("not-checked", "shop", "n2 has not answered")]
 
-    monkeypatch.setattr("pcsx.services.recipes.applying.check_start_readiness", check_readiness)
+    monkeypatch.setattr(
+        "pcsx.shell.services.recipes.applying.check_start_readiness", check_readiness
+    )
     ran = site(RECIPE)
 
     assert ran.status and len(checks) == attempts

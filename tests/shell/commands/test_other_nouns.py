@@ -10,7 +10,7 @@ import pytest
 from lxml import etree
 
 from pcsx.cib.document import Cib
-from pcsx.services.recipes.catalog import RECIPES
+from pcsx.shell.services.recipes.catalog import RECIPES
 from tests.shell.support import Shell
 
 FILLED = {

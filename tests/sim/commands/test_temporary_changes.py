@@ -12,10 +12,10 @@ import pytest
 from pcsx.cib.edit import read
 from pcsx.daemon.state.ledger import Ledger
 from pcsx.daemon.state.timers import LEASE_MS
-from pcsx.services.postgresql.commands import restart
-from pcsx.services.postgresql.commands.database import Database
 from pcsx.shell.change import temporary
 from pcsx.shell.commands.maintenance import in_maintenance
+from pcsx.shell.services.postgresql.commands import restart
+from pcsx.shell.services.postgresql.commands.database import Database
 from pcsx.shell.sources.live import LiveSource
 from tests.sim.cluster import Cluster
 

@@ -7,9 +7,9 @@ import time
 import pytest
 
 from pcsx.errors import Failed
-from pcsx.services.databases.handover import AgentCaller
-from pcsx.services.volume.commands import release
 from pcsx.services.volume.configured import find_volumes
+from pcsx.shell.services.databases.handover import AgentCaller
+from pcsx.shell.services.volume.commands import release
 from pcsx.shell.sources.live import LiveSource
 from tests.sim import volumes as model
 from tests.sim.configurations import POWER

@@ -150,8 +150,8 @@ def join(run: Run, words: list[str]) -> None:
     Example:
         pcsx cluster join afrgc2lc...
     """
-    from pcsx.services.hetzner.commands.membership import record_own_server
     from pcsx.shell.procedures.watchdogs import warn_if_unarmed
+    from pcsx.shell.services.hetzner.commands.membership import record_own_server
 
     wait_s = run.wait_s or JOIN_S
     request = ClusterJoin(words[0], tuple(words[1:]), int(wait_s * 1000), run.force)

@@ -53,7 +53,7 @@ def remove(run: Run, words: list[str]) -> None:
     Example:
         pcsx cluster node remove n3
     """
-    from pcsx.services.hetzner.commands.membership import forget_server
+    from pcsx.shell.services.hetzner.commands.membership import forget_server
 
     name = words[0]
     run.live_only("pcsx cluster")

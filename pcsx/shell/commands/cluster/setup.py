@@ -113,13 +113,13 @@ def _create_cluster(run: Run, wanted: corosync_conf.Setup) -> None:
     from pcsx.cib.properties.quorum_options import FAILURE_TIMEOUT, quorum_findings
     from pcsx.client import Client
     from pcsx.protocol import PROFILES, QuorumUpdate, SetupNode
-    from pcsx.services.hetzner.commands import membership as hetzner
     from pcsx.shell.base.called import is_called
     from pcsx.shell.commands.cluster import setup_fencing
     from pcsx.shell.commands.cluster.members import enable
     from pcsx.shell.commands.cluster.repeated_setup import is_set_up
     from pcsx.shell.foreign.corosync_token import TOKEN_KEYS, carry_over_timeout, token_timeout_ms
     from pcsx.shell.procedures.setup import create_cluster
+    from pcsx.shell.services.hetzner.commands import membership as hetzner
 
     run.live_only("pcsx cluster setup")
     if timeout := run.option("failure-timeout"):

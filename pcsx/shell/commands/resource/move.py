@@ -355,7 +355,7 @@ def _make_move_edit(
         raise Failed("cannot move cloned resources", f"pcsx resource ban {id} {node or 'NODE'}")
     current_node = "" if node else _single_node(run, id)
     if node and role == "Promoted" and run.is_live and not run.force:
-        from pcsx.services.databases.switchover import check_switchover
+        from pcsx.shell.services.databases.switchover import check_switchover
 
         check_switchover(run, id, node)
 

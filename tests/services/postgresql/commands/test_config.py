@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.services.postgresql.commands.database import Database
-from pcsx.services.postgresql.commands.shared_config import validation_findings
+from pcsx.shell.services.postgresql.commands.database import Database
+from pcsx.shell.services.postgresql.commands.shared_config import validation_findings
 from pcsx.text.released_texts import CONFIGURATION_REJECTED as REJECTED
 from tests.services.postgresql.commands.database_support import cib_with
 

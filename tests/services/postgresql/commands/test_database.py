@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from pcsx.errors import Failed
-from pcsx.services.postgresql.commands.database import Database, find_database
+from pcsx.shell.services.postgresql.commands.database import Database, find_database
 from tests.services.postgresql.commands.database_support import cib_with
 
 

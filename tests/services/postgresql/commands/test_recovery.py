@@ -6,8 +6,8 @@ from pcsx.common.health import AgentHealth
 from pcsx.services.postgresql.agent.election import ForcePreview, parse_preview
 from pcsx.services.postgresql.agent.rules import NO_NODES, DatabaseRecord
 from pcsx.services.postgresql.agent.wal import WalPoint
-from pcsx.services.postgresql.commands.database import ServerStatus
-from pcsx.services.postgresql.commands.recovery import describe_losses, describe_positions
+from pcsx.shell.services.postgresql.commands.database import ServerStatus
+from pcsx.shell.services.postgresql.commands.recovery import describe_losses, describe_positions
 
 RECORD = DatabaseRecord("7", "n1", frozenset({"n3", "n4"}), timeline=2)
 POSITIONS = {"n2": WalPoint(2, 0x3000000), "n3": WalPoint(2, 0x3000800)}

@@ -1,0 +1,1 @@
+"""The recipes and commands of the services, with one folder for each service."""

@@ -1,0 +1,134 @@
+"""The part of the recipe `app` that refuses a program with data, unless `data=` decides about it.
+
+It sees only what a program's name, command and unit show. Once the program runs, the nodes find out
+for certain (`daemon/io/local_data.py`). `compose/parts_data.py` does the same for a stack.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from glob import escape
+from posixpath import basename, dirname, join, normpath
+from typing import Final
+
+from pcsx.cib.document import Cib
+from pcsx.cib.edit.read import agent_of
+from pcsx.errors import Finding, PcsxError
+from pcsx.readiness.machine import data_files
+from pcsx.readiness.machine.facts import MachineFacts
+from pcsx.readiness.machine.needs import is_within
+from pcsx.services.catalog import STATEFUL_TYPES
+from pcsx.services.compose.launchers import list_commands, read_unit
+from pcsx.shell.services.recipes.part import Gathered, RecipePart
+from pcsx.shell.services.recipes.template import Values
+from pcsx.text.listing import listed
+
+_DATABASE_FILE: Final = re.compile(r".*\.(db|sqlite3?|rdb|aof|bolt|duckdb)")
+_JOB_OUTPUT: Final = re.compile(
+    r""">\s*["']?(/[\w./@+-]+)|(?<![^\s"'=])(/[\w./@+-]+)(?=["']?(?:\$\(|`)date\b)"""
+)
+"""The target of a redirection, or the start of a path that has the date in it."""
+
+
+class DataChoice(RecipePart):
+    """Requires the value `data` for a new command, unit or job whose data is on a local disk."""
+
+    def gather(self, values: Values, cib: Cib | None, nodes: Sequence[MachineFacts]) -> Gathered:
+        # An existing service is held on its node instead, and its playbook keeps working.
+        is_new = cib is None or not agent_of(cib, f"{values['id']}-server")
+        if values["data"] or values["compose"] or not is_new or len(nodes) < 2:
+            return {}, []
+
+        directories: set[str] = set()
+        for node in nodes:
+            with suppress(PcsxError):  # the survey reports a node that does not respond
+                directories.update(find_data_directories(values, node))
+        return {}, [_refuse(values, directories)] if directories else []
+
+
+def find_data_directories(values: Values, node: MachineFacts) -> list[str]:
+    """Return the local directories in which the program of *values* keeps data on *node*."""
+    if values.get("is_job"):
+        paths = [*_list_job_directories(values["command"])]
+    else:
+        paths = [*_list_program_directories(values, node)]
+
+    candidates = [
+        path for path in dict.fromkeys(map(normpath, paths)) if data_files.is_searchable(path)
+    ]
+    if not candidates:
+        return []
+
+    mounts = data_files.parse_mounts(node.lines("/proc/self/mounts"))
+    storage = data_files.FileSystems(mounts, fstab=[], moving=(), has_providers=False)
+    return [path for path in candidates if storage.is_local(node.real_path(path))]
+
+
+def _list_job_directories(command: str) -> Iterator[str]:
+    # Nothing in a command says whether it reads or writes its other paths.
+    for redirected, dated in _JOB_OUTPUT.findall(command):
+        if data_files.is_data(path := redirected or dated):
+            yield dirname(path)
+
+
+def _list_program_directories(values: Values, node: MachineFacts) -> Iterator[str]:
+    unit = values.get("unit", "").removesuffix(".service")
+    command = values.get("command", "")
+    directory = values.get("directory", "")
+    settings: dict[str, str] = {}
+    if unit:
+        settings = node.unit_properties("unit-places", unit) | read_unit(node, unit)
+        command = " ".join(word for argv in list_commands(settings)[-1:] for word in argv)
+        directory = settings.get("WorkingDirectory", "").lstrip("!-")
+
+    # systemd creates these, so they need not exist yet.
+    for entry in settings.get("StateDirectory", "").split():
+        yield f"/var/lib/{entry.partition(':')[0]}"
+
+    program, *arguments = re.findall(r"[^\s'\"=]+", command) or [""]
+    name = unit.partition("@")[0] or basename(program)
+    owners = [name, name.removesuffix("-server")]
+    # Other programs borrow a database's account, but not its directory.
+    if re.fullmatch(STATEFUL_TYPES, name.removesuffix("-server")):
+        owners.append(settings.get("User", ""))
+
+    named = [path for path in (directory, *arguments) if path.startswith("/")]
+    customary = (f"/var/lib/{owner}" for owner in owners if owner)
+    for path in (*customary, *filter(data_files.is_state_directory, named)):
+        if node.kind(path) == "directory":
+            yield path
+
+    yield from map(dirname, _list_database_files(directory, arguments, node))
+
+
+def _list_database_files(directory: str, arguments: Sequence[str], node: MachineFacts) -> list[str]:
+    """Return the databases among the *arguments*, and those in the directories that they name."""
+    paths = [join(directory or "/", word) for word in arguments if "://" not in word]
+    for path in dict.fromkeys((directory, *arguments)):
+        if (
+            path.startswith("/")
+            and data_files.is_searchable(path)
+            and node.kind(path) == "directory"
+        ):
+            for pattern in ("*.db", "*.sqlite*", "data/*.db", "data/*.sqlite*"):
+                paths += node.paths(f"{escape(path)}/{pattern}")
+    return [path for path in paths if _DATABASE_FILE.fullmatch(path) and data_files.is_data(path)]
+
+
+def _refuse(values: Values, directories: set[str]) -> Finding:
+    paths = [
+        path
+        for path in sorted(directories)
+        if not any(is_within(path, other) for other in directories - {path})
+    ]
+    id = values["id"]
+    text = f"{id} keeps data in {listed(paths)}, which would not follow it to another node"
+
+    # A volume needs fencing, because two copies would both accept writes.
+    without = ", and omit requires=" if values.get("requires") else ""
+    hint = (
+        f"To mirror it, add data={','.join(paths)}{without}. If it is dispensable, add data=none."
+    )
+    return Finding.error("recipe-value", "data", text, hint=hint)
