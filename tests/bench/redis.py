@@ -3,7 +3,7 @@
 Needs root and Debian's redis-server. Three nodes in namespaces run one and then the other, and both
 consider a node lost after 3 s. The fence device of pcsx answers at once. A client outside of the
 nodes sends batches of writes: to the virtual IP, or to the primary that it asks Sentinel for ten
-times a second.
+times a second. With `--beside 0.7.0`, that release of pcsx takes Sentinel's place.
 """
 
 from __future__ import annotations
@@ -23,10 +23,12 @@ from typing import NamedTuple
 from tests.bench.figures import compared, median
 from tests.live.cluster import PCSX, SERVICE, Cluster
 from tests.live.lab import Lab, Machine, until
+from tests.released.tree import COMMITS, compiled_release
 
 DETECTION_MS = 3000
 """That of the profile `standard`."""
 GOALS = {"no write: switchover": 0, "no write: power cut": 1}
+RELEASE_GOAL = 1.1
 SWITCHOVER_MAX_S = 1.5
 REST_S = 12
 PLACE = "/var/log/redis"
@@ -198,25 +200,35 @@ class Sentinel(Servers):
 def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m tests.bench.redis")
     parser.add_argument("--runs", type=int, default=3, help="the table has the medians")
+    parser.add_argument("--beside", choices=["Sentinel", *COMMITS], default="Sentinel")
     parser.add_argument("--client", nargs="*", help=argparse.SUPPRESS)
     given = parser.parse_args()
     if given.client is not None:
         print(json.dumps(run_client(given.client)))
         return
+
     ours = []
     theirs = []
-    for _ in range(given.runs):
-        for kind, results in ((Ours, ours), (Sentinel, theirs)):
+    is_release = given.beside in COMMITS
+    with compiled_release(given.beside) if is_release else contextlib.nullcontext() as tree:
+        for _ in range(given.runs):
             with Lab(3) as lab:
-                results.append(kind(lab).measure())
-            print(kind.__name__, *results[-1], flush=True)
+                ours.append(Ours(lab).measure())
+            print("pcsx", *ours[-1], flush=True)
+
+            with Lab(3) as lab:
+                if is_release:
+                    lab.environment["PYTHONPATH"] = str(tree)
+                theirs.append((Ours if is_release else Sentinel)(lab).measure())
+            print(given.beside, *theirs[-1], flush=True)
+
     rows = [
         (
             name,
             [run[index].outage_s for run in ours],
-            "Sentinel",
+            given.beside,
             [run[index].outage_s for run in theirs],
-            goal,
+            RELEASE_GOAL if is_release else goal,
         )
         for index, (name, goal) in enumerate(GOALS.items())
     ]
@@ -224,7 +236,7 @@ def main() -> None:
     lost, their_lost = (sum(run[0].lost_writes for run in runs) for runs in (ours, theirs))
     is_met = median(rows[0][1]) <= SWITCHOVER_MAX_S and not lost
     print(
-        f"switchovers lost {lost} acknowledged batches (Sentinel: {their_lost}); "
+        f"switchovers lost {lost} acknowledged batches ({given.beside}: {their_lost}); "
         f"at most {SWITCHOVER_MAX_S} s and none lost: {'met' if is_met else 'MISSED'}"
     )
 
