@@ -1,9 +1,9 @@
 """Search this machine for data that a running program would leave behind in a failover.
 
 There are three kinds of evidence: a file that the program has open for writing, a file in its state
-directory, and a file that has changed since its start in a directory that it refers to. For a job,
-it is a file that its last run has left. The search runs in a child process of the daemon, and
-`readiness/machine/data_files.py` has its rules.
+directory, and a file that has changed since its start in a directory that it or its configuration
+refers to. For a job, it is a file that its last run has left. The search runs in a child process of
+the daemon, and `readiness/machine/data_files.py` has its rules.
 """
 
 from __future__ import annotations
@@ -18,12 +18,14 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from itertools import islice
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 from pcsx.agents.invoke import unit_of_resource
+from pcsx.daemon.io.configured_paths import find_configured_paths
 from pcsx.errors import PcsxError
 from pcsx.readiness.local_data import can_hold, is_data_dispensable, list_directories
 from pcsx.readiness.machine import agents, data_files
+from pcsx.readiness.machine.config_sources import sources_by_name
 from pcsx.readiness.machine.data_files import FileSystems, parse_mounts
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import is_within
@@ -198,7 +200,8 @@ def _search_unit(check: StartCheck, node: MachineFacts, storage: FileSystems) ->
     for pid in pids:
         paths += _referenced_paths(pid, with_customary=not has_storage)
 
-    has_root = _has_root_process(pids)
+    uids = _list_uids(pids)
+    has_root = not uids or 0 in uids
 
     def is_written(status: os.stat_result) -> bool:
         # An administrator's deployment into the program's directory is not its data.
@@ -211,6 +214,15 @@ def _search_unit(check: StartCheck, node: MachineFacts, storage: FileSystems) ->
                 files[root] = path
         elif path := _find_file(root, storage, is_written):
             files[_top_directory(path, root)] = path
+
+    def is_written_by_program(status: os.stat_result) -> bool:
+        # A configuration also names the directories of other programs, such as a database's.
+        return is_written(status) and status.st_uid in uids
+
+    sources = [*sources_by_name(unit_name), *(path for pid in pids for path in _list_inputs(pid))]
+    for root in _choose_roots(find_configured_paths(sources, storage), storage):
+        if path := _find_file(root, storage, is_written_by_program):
+            files.setdefault(_top_directory(path, root), path)
 
     for pid in pids:
         for path in _files_open_for_writing(pid):
@@ -274,14 +286,14 @@ def _list_processes(cgroup: str) -> list[str]:
     return [*dict.fromkeys(pids)][:PROCESSES_MAX]
 
 
-def _has_root_process(pids: Sequence[str]) -> bool:
-    """Return whether one of the processes *pids* can create files as root, or none is known."""
-    uids = set()
+def _list_uids(pids: Sequence[str]) -> set[int]:
+    """Return the users as which the processes *pids* create files."""
+    uids: set[int] = set()
     for pid in pids:
         with suppress(OSError):
             status = Path(f"/proc/{pid}/status").read_bytes()
-            uids.update(re.findall(rb"(?m)^Uid:\s+\d+\s+(\d+)", status))
-    return not uids or b"0" in uids
+            uids.update(map(int, re.findall(rb"(?m)^Uid:\s+\d+\s+(\d+)", status)))
+    return uids
 
 
 def _files_open_for_writing(pid: str) -> Iterator[str]:
@@ -298,23 +310,49 @@ def _files_open_for_writing(pid: str) -> Iterator[str]:
                         yield target
 
 
-def _referenced_paths(pid: str, *, with_customary: bool) -> list[str]:
-    """Return the paths that a process was given, and the customary ones for its name and user."""
+class _ProcessStart(NamedTuple):
+    """What a process was started with. *values* are those of its arguments and variables."""
+
+    program: str
+    directory: str
+    home: str
+    values: list[str]
+
+
+def _read_start(pid: str) -> _ProcessStart | None:
     try:
         directory = os.readlink(f"/proc/{pid}/cwd")
         program, *arguments = os.fsdecode(Path(f"/proc/{pid}/cmdline").read_bytes()).split("\0")
         variables = os.fsdecode(Path(f"/proc/{pid}/environ").read_bytes()).split("\0")
-    except OSError:
-        return []
+    except OSError:  # it has exited
+        return None
 
     environment = dict(variable.partition("=")[::2] for variable in variables)
     home = environment.pop("HOME", "/root")
     values = [argument.rpartition("=")[2] for argument in arguments] + [*environment.values()]
-    paths = [directory, *(value for value in values if value.startswith("/"))]
+    return _ProcessStart(program, directory, home, values)
+
+
+def _list_inputs(pid: str) -> list[str]:
+    """Return the paths from which a process may have read its settings."""
+    if (start := _read_start(pid)) is None:
+        return []
+
+    given = (os.path.join(start.directory, value) for value in (*start.values, ".env"))
+    return [*map(os.path.normpath, given), *sources_by_name(start.program)]
+
+
+def _referenced_paths(pid: str, *, with_customary: bool) -> list[str]:
+    """Return the paths that a process was given, and the customary ones for its name and user."""
+    if (start := _read_start(pid)) is None:
+        return []
+
+    home = start.home
+    paths = [start.directory, *(value for value in start.values if value.startswith("/"))]
     if not with_customary:
         return paths
 
-    if name := os.path.basename(program):
+    if name := os.path.basename(start.program):
         paths += (f"/var/lib/{name}", f"{home}/.local/share/{name}")
     # The home of a person has many files that are not the program's.
     if data_files.is_state_directory(home) and not data_files.is_shared_home(home):

@@ -46,10 +46,10 @@ def search(home, monkeypatch):
         lines=lambda _path: mounts, unit_properties=lambda *_: unit, program=lambda _name: ""
     )
 
-    def run(check=CHECK, activity=RUNNING, previous=None, files=()):
+    def run(check=CHECK, activity=RUNNING, previous=None, files=(), env=None):
         descriptors = [file.fileno() for file in files]
         with subprocess.Popen(
-            ["/bin/cat"], cwd=home, env={}, stdin=subprocess.PIPE, pass_fds=descriptors
+            ["/bin/cat"], cwd=home, env=env or {}, stdin=subprocess.PIPE, pass_fds=descriptors
         ) as program:
             (cgroup / "cgroup.procs").write_text(f"{program.pid}\n")
             run.last = local_data.DataSearch([check], node, activity, previous or {})
@@ -89,6 +89,30 @@ def test_file_that_changed_since_the_start_is_data(home, search):
 
     write(home / "uploads/2027/photo.jpg")
     assert directories(search()) == [str(home / "uploads")]
+
+
+@pytest.mark.parametrize(
+    ("setting", "is_data"),
+    [("store = {}", True), ('{{"file": "{}/orders.json"}}', True), ("# store = {}", False)],
+)
+def test_file_that_only_the_configuration_leads_to_is_data(home, search, setting, is_data):
+    store = home.parent / "store"
+    (home / "shop.conf").write_text(setting.format(store))
+    write(store / "orders.json", is_old=True)
+    assert not search(env={"CONFIG": "shop.conf"})
+
+    write(store / "orders.json")
+    assert directories(search(env={"CONFIG": "shop.conf"})) == [str(store)] * is_data
+
+
+def test_other_users_files_in_a_configured_directory_are_not_data(home, search, monkeypatch):
+    (home / ".env").write_text(f"DATABASE={write(home.parent / 'database/1234').parent}")
+    assert search()
+
+    monkeypatch.setattr(
+        local_data, "_list_uids", lambda _pids: {0, os.getuid() + 1} - {os.getuid()}
+    )
+    assert not search()
 
 
 def test_old_file_in_a_state_directory_is_data(home, search, monkeypatch):

@@ -1,0 +1,47 @@
+"""Find the paths that a program's configuration files and scripts name."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from itertools import islice
+from typing import Final
+
+from pcsx.readiness.machine.config_sources import can_be_configuration
+from pcsx.readiness.machine.data_files import FileSystems
+from pcsx.readiness.machine.excuses import PATH_PATTERN
+
+FILES_MAX: Final = 32
+BYTES_MAX: Final = 256 << 10
+"""How much of each file is read."""
+PATHS_MAX: Final = 200
+_COMMENT: Final = re.compile(r"^[ \t]*(#|;|//).*", re.MULTILINE)
+
+
+def find_configured_paths(sources: Iterable[str], storage: FileSystems) -> list[str]:
+    """Return the absolute paths in the files *sources*, and in those below a directory in /etc."""
+    paths: list[str] = []
+    for file in islice(_list_files(sources, storage), FILES_MAX):
+        with suppress(OSError), open(file, "rb") as stream:
+            content = stream.read(BYTES_MAX)
+            if b"\0" not in content:  # a compiled program names the paths of all its libraries
+                paths += PATH_PATTERN.findall(_COMMENT.sub("", os.fsdecode(content)))
+
+    return [*dict.fromkeys(paths)][:PATHS_MAX]
+
+
+def _list_files(sources: Iterable[str], storage: FileSystems) -> Iterator[str]:
+    for source in dict.fromkeys(sources):
+        # Test the name first, because any access to a dead NFS server would hang.
+        if not (can_be_configuration(source) and storage.is_local(source)):
+            continue
+
+        files = [source]
+        if source.startswith("/etc/"):
+            tree = islice(os.walk(source), FILES_MAX)
+            files += sorted(os.path.join(top, name) for top, _, names in tree for name in names)
+
+        # Reading a pipe or a device would block.
+        yield from filter(os.path.isfile, files)
