@@ -286,7 +286,10 @@ class RedisAgent:
             )
 
         interval_s = int(get_parameter("CRM_meta_interval")) / 1000
-        self.watcher.renew(interval_s + _MONITOR_DELAY_S, watch)
+        try:
+            self.watcher.renew(interval_s + _MONITOR_DELAY_S, watch)
+        except OSError as error:  # the server itself is working, so this is no failure
+            return warning(f"would lose writes if it were cut off, for lack of a watcher ({error})")
         return AgentHealth()
 
     def _require_aof(self) -> bool:

@@ -120,7 +120,7 @@ class IsolationWatcher:
 
     def __init__(self, prefix: str) -> None:
         self._lock = f"{prefix}.watcher"
-        self._expiry = f"{prefix}.watch-until"
+        """Its modification time is the monotonic time at which the process exits."""
         self._paused = f"{prefix}.paused"
 
     def is_pausing(self) -> bool:
@@ -132,13 +132,19 @@ class IsolationWatcher:
         """Have a process run *watch* for the next *seconds*.
 
         It exits once the monitors cease, as in maintenance mode, where nobody would take over.
+        Raise `OSError` if there can be no such process.
         """
-        with as_caller(), contextlib.suppress(OSError):  # a full /run must not fail a monitor
-            write(self._expiry, str(time.monotonic() + seconds))
-            with open(self._lock, "w") as lock:
-                fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)  # fails if it is running
-                if os.fork() == 0:
-                    _run_detached(watch, lock.fileno())
+        with as_caller(), open(self._lock, "a") as lock:
+            # Unlike a file's content, its times need no space in a full /run.
+            until_s = time.monotonic() + seconds
+            os.utime(lock.fileno(), (until_s, until_s))
+
+            try:
+                fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            except BlockingIOError:  # it is running
+                return
+            if os.fork() == 0:
+                _run_detached(watch, lock.fileno())
 
     def watch(self, client: LocalClient, port: str, confirm: Callable[[], bool]) -> None:
         """Guard the server until it exits or is demoted. *confirm* proves that it has quorum."""
@@ -146,7 +152,7 @@ class IsolationWatcher:
         confirmation = _Confirmation(confirm)
         refresh_s = 0.0
 
-        while _read_time(self._expiry) > time.monotonic():
+        while os.path.getmtime(self._lock) > time.monotonic():
             if time.monotonic() >= refresh_s:
                 refresh_s = time.monotonic() + _REFRESH_S
                 with contextlib.suppress(Rejected):  # it is busy with a script

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from pcsx.services.redis.agent.isolation import IsolationPlan, plan_step
+from pcsx.services.redis.agent.isolation import IsolationPlan, IsolationWatcher, plan_step
 from tests.services.redis.agent.real_nodes import (  # noqa: F401
     PASSWORD,
     RedisNode,
@@ -40,6 +40,11 @@ PAUSE = CONFIRM._replace(must_pause=True)
 )
 def test_writes_need_a_majority_of_the_servers(silences_s: tuple[float, ...], plan: IsolationPlan):
     assert plan_step({str(index): value for index, value in enumerate(silences_s)}) == plan
+
+
+def test_watcher_that_cannot_start_is_an_error(tmp_path):
+    with pytest.raises(FileNotFoundError):
+        IsolationWatcher(f"{tmp_path}/missing/db").renew(10, lambda: None)
 
 
 @pytest.fixture
