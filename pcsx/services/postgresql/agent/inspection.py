@@ -178,7 +178,8 @@ class Inspection:
 
         applied = configuration.given_checksum
         restarted = self._restart.last_request()
-        return ServerReport(applied, restarted, pending, errors, files, fallback_error)
+        version = self._server.parameters.version
+        return ServerReport(applied, restarted, pending, errors, files, fallback_error, version)
 
     def _startup_parameters(self, values: dict[str, str]) -> tuple[dict[str, str], list[str]]:
         """Return the running values, and the names of those that a restart would change."""

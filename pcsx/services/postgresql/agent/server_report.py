@@ -33,6 +33,8 @@ class ServerReport(NamedTuple):
     """A short checksum of pg_hba.conf, and of each parameter that the node's own files set."""
     fallback_error: str = ""
     """The entry of *errors* that says that the server could not start with its new parameters."""
+    version: int = 0
+    """The server's major version; 0 if the node's release does not report it."""
 
     def encode(self) -> str:
         """Return the value of the attribute."""
@@ -62,6 +64,7 @@ def decode_reports(output: str) -> dict[str, ServerReport]:
                 [*map(str, fields["errors"])],
                 dict(fields["files"]),
                 str(fields["fallback_error"]),
+                int(fields.get("version", 0)),
             )
         except (ValueError, KeyError, TypeError):
             continue

@@ -2,13 +2,20 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 from pcsx.errors import Finding
 from pcsx.services.postgresql.agent.settings import encode_settings, setting_error, unquoted
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 from pcsx.shell.services.postgresql.commands.database import find_database
-from pcsx.shell.services.postgresql.commands.shared_config import store, stored_settings
+from pcsx.shell.services.postgresql.commands.shared_config import (
+    Reports,
+    read_reports,
+    store,
+    stored_settings,
+)
 
 
 def register(level: CommandGroup) -> None:
@@ -39,4 +46,24 @@ def set_parameters(run: Run, words: list[str]) -> None:
         elif settings.pop(name.lower(), None) is None:
             run.note(f"{name} is not set in the cluster", subject=database.id)
     run.judge(Finding.error("parameter-value", database.id, error) for error in errors if error)
+
+    was_logical = _is_logical(stored_settings(run.cib(), database))
+    if run.is_live and _is_logical(settings) and not was_logical:
+        run.judge(check_logical_slots(database.id, read_reports(run, database)))
+
     store(run, database, "settings", encode_settings(settings))
+
+
+def _is_logical(settings: dict[str, str]) -> bool:
+    return settings.get("wal_level", "").lower() == "logical"
+
+
+def check_logical_slots(id: str, reports: Reports) -> Iterator[Finding]:
+    """Refuse logical decoding if the servers with these *reports* cannot keep its slots."""
+    if versions := [report.version for report in reports.values() if 0 < report.version < 17]:
+        message = (
+            f"PostgreSQL {min(versions)} loses all logical slots in a failover, after which their "
+            "consumers need a new snapshot"
+        )
+        hint = "PostgreSQL 17 and later can keep them."
+        yield Finding.error("hazard", id, message, hint=hint, force="hazard")
