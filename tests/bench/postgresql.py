@@ -5,7 +5,7 @@ Three nodes in namespaces run one and then the other; a client on one of them wr
 connection each time. Patroni has etcd, `synchronous_mode`, and its shortest timers, or with
 `default` its own. The fence device of pcsx answers at once.
 
-With `--beside 0.5.0`, that release of pcsx takes Patroni's place, and the table also has the CPU
+With `--beside 0.7.0`, that release of pcsx takes Patroni's place, and the table also has the CPU
 time that the daemons and their agents use during the switchover's downtime. With
 `--beside no-reader`, pcsx with `read_ip=` runs beside pcsx without it.
 """
@@ -40,7 +40,7 @@ SWITCHOVER_CPU = "CPU time while no write: switchover"
 SYNC_COMMIT = "commit that waits for a replica, ms"
 LOCAL_COMMIT = "commit that does not wait, ms"
 GOALS = {POWER_CUT: 0.2, SWITCHOVER: 0.6, SETUP: 1.0, SYNC_COMMIT: 0, LOCAL_COMMIT: 0}
-RELEASE_GOALS = {POWER_CUT: 0, SWITCHOVER: 0, SWITCHOVER_CPU: 0.5, SETUP: 0.7}
+RELEASE_GOALS = {POWER_CUT: 1.1, SWITCHOVER: 1.1, SWITCHOVER_CPU: 0, SETUP: 0}
 READER_GOALS = {POWER_CUT: 1.0, SWITCHOVER: 1.0, SETUP: 0}
 NO_READER = "no-reader"
 BINDIR = Path(PSQL).parent
