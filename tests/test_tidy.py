@@ -580,8 +580,10 @@ def test_only_the_catalog_leads_to_a_service():
 
 def test_descriptions_of_services_are_only_data():
     """Almost every process imports all of them."""
-    for file in PACKAGE.glob("services/*/service.py"):
-        assert set(imports_of(file)) <= {"__future__", "typing", "pcsx.services.model"}, file
+    files = [*PACKAGE.glob("services/*/service.py")]
+    allowed = {"__future__", "collections.abc", "re", "typing", "pcsx.services.model"}
+    for file in files:
+        assert set(imports_of(file)) <= {*allowed, *map(name_of, files)}, file
 
 
 def test_the_shell_has_few_loose_files():

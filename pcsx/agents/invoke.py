@@ -113,11 +113,16 @@ STARTED: Final = "started"
 """The directory below `Host.run_dir` that stores the parameters each resource was started with."""
 
 
+def start_record_path(resource: str, host: Host) -> str:
+    """Return the file that exists from before the start of *resource* until its stop has ended."""
+    return f"{host.run_dir}/{STARTED}/{resource}.json"
+
+
 def recorded_operation(
     resource: str, started: StartRecord, task: str, host: Host
 ) -> RecordedOperation:
     """Return the on-disk record of how *resource* was started, which *task* will update."""
-    return RecordedOperation(f"{host.run_dir}/{STARTED}/{resource}.json", started, task)
+    return RecordedOperation(start_record_path(resource, host), started, task)
 
 
 @dataclass(frozen=True, slots=True)

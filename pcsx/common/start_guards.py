@@ -17,6 +17,11 @@ PERMITS_DIRECTORY: Final = "/run/pcsx/started-by-the-cluster"
 """systemd shows this path as the reason why it has skipped a start."""
 
 
+def guard_path(unit: str) -> str:
+    """Return the path of the drop-in of *unit*."""
+    return f"{UNITS_DIRECTORY}/{unit}.d/{GUARD_FILE}"
+
+
 def render_guard(unit: str) -> str:
     """Return the drop-in of *unit*."""
     permit = f"{PERMITS_DIRECTORY}/{unit}"

@@ -358,6 +358,8 @@ class GuardUnits:
 
     units: frozenset[str]
     lifted: frozenset[str]
+    start_records: frozenset[tuple[str, str]] = frozenset()
+    """Each unit that an agent starts, with the file that exists while the agent may do so."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,5 +1,6 @@
 """The description of a service: the data from which the rest of pcsx learns how to treat it."""
 
+from collections.abc import Callable, Mapping, Sequence
 from enum import Enum, auto
 from typing import Final, NamedTuple
 
@@ -94,10 +95,14 @@ class ServiceAgent(NamedTuple):
     """Whether it has time limits of its own, so that a timeout shows that the host has stalled."""
     is_killable: bool = False
     """Whether its `stop` can end the service at once. It does so if `PCSX_KILL` is 1."""
-    kills_extra_copies: bool = False
-    """Whether a copy that somebody has started on a second node is ended, and not only reported."""
     kill_parameter: str = ""
     """The parameter that makes a stock agent do that."""
+    kills_extra_copies: bool = False
+    """Whether a copy that somebody has started on a second node is ended, and not only reported."""
+    find_packaged_units: Callable[[Mapping[str, str]], Sequence[str]] | None = None
+    """Returns the units that start the same service as these parameters. They get start guards."""
+    starts_packaged_units: bool = False
+    """Whether the agent starts the service through those units."""
     runs_command: bool = False
     """Whether its parameters are a command, for which the daemon creates a systemd unit."""
     founder_parameter: str = ""

@@ -166,6 +166,24 @@ def test_unit_starts_by_hand_only_in_maintenance_or_after_its_deletion(node: Nod
     node.run("systemctl stop guarded wanting")
 
 
+@pytest.mark.parametrize(("unit", "agent"), [("nginx", "ocf:heartbeat:nginx"), ("old", "lsb:old")])
+def test_unit_of_a_service_that_an_agent_starts_is_guarded(node: Node, unit: str, agent: str):
+    node.pcsx(f"resource create packaged {agent} --wait=60")
+    until(lambda: "pcsx-guard" in node.run(f"systemctl cat {unit}").stdout, 20, "a guard")
+    node.pcsx("resource disable packaged --wait=60")
+
+    assert node.run(f"systemctl restart {unit}").returncode == 0
+    assert node.state(unit) == "inactive"
+
+    # An init script may pass its start on to systemd.
+    node.pcsx("resource enable packaged --wait=60")
+    node.run(f"systemctl start {unit}")
+    assert node.state(unit) == ("active" if unit == "old" else "inactive")
+
+    node.run(f"systemctl stop {unit}")
+    node.pcsx("resource delete packaged --wait=60")
+
+
 def test_a_unit_that_fails_is_a_failed_start_with_systemds_reason(node: Node):
     node.pcsx("resource create broken systemd:broken --wait=30", check=False)
     shown = node.pcsx("resource trace show broken start")

@@ -7,8 +7,9 @@ from __future__ import annotations
 
 import contextlib
 import os
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from pathlib import Path
+from typing import Final
 
 from pcsx.common.start_guards import (
     GUARD_FILE,
@@ -18,29 +19,47 @@ from pcsx.common.start_guards import (
     render_guard,
 )
 
+_CONSEQUENCE: Final = "so a start outside the cluster is not prevented"
+
 
 class GuardFiles:
     """The guards in the directory *units*, and the permits in the directory *permits*."""
 
-    def __init__(self, units: str = UNITS_DIRECTORY, permits: str = PERMITS_DIRECTORY) -> None:
+    def __init__(
+        self,
+        warn: Callable[[str], None],
+        units: str = UNITS_DIRECTORY,
+        permits: str = PERMITS_DIRECTORY,
+    ) -> None:
+        self._warn = warn
         self._units = Path(units)
         self._permits = Path(permits)
 
     def permit(self, unit: str) -> None:
         """Let *unit* start. This never blocks, because the permits are in memory."""
-        with contextlib.suppress(OSError):  # the start then fails, and says that it was skipped
+        self.permit_while(unit, os.devnull)
+
+    def permit_while(self, unit: str, path: str) -> None:
+        """Let *unit* start whenever *path* exists. systemd's condition follows the link."""
+        staged = self._permits / f".{unit}"
+        try:
             self._permits.mkdir(parents=True, exist_ok=True)
-            (self._permits / unit).touch()
+            staged.unlink(missing_ok=True)
+            staged.symlink_to(path)
+            staged.replace(self._permits / unit)
+        except OSError as error:
+            self._warn(f"cannot permit the start of {unit} ({error.strerror})")
 
     def revoke(self, unit: str) -> None:
         """Keep *unit* from starting, if it has a guard."""
-        with contextlib.suppress(OSError):
-            (self._permits / unit).unlink()
+        try:
+            (self._permits / unit).unlink(missing_ok=True)
+        except OSError as error:
+            self._warn(f"cannot remove the permit of {unit} ({error.strerror}), {_CONSEQUENCE}")
 
-    def write(self, units: Collection[str]) -> tuple[bool, list[str]]:
-        """Guard exactly *units*; return whether any file has changed, and the errors."""
+    def write(self, units: Collection[str]) -> bool:
+        """Guard exactly *units*; return whether any file has changed."""
         has_changed = False
-        errors = []
         existing = find_guards(self._units)
         for unit in sorted({*units, *existing}):
             path = self._units / f"{unit}.d" / GUARD_FILE
@@ -51,8 +70,8 @@ class GuardFiles:
                     _remove_guard(path)
                     has_changed = True
             except OSError as error:
-                errors.append(f"cannot update {path} ({error.strerror})")
-        return has_changed, errors
+                self._warn(f"cannot update {path} ({error.strerror}), {_CONSEQUENCE}")
+        return has_changed
 
 
 def _write_guard(path: Path, content: bytes) -> bool:

@@ -369,7 +369,7 @@ class _Checker:
         unmet_by_unit = unit.unmet(
             is_clone=self._check.is_clone,
             stop_timeout_ms=self._check.stop_timeout_ms,
-            is_guarded=self._check.agent[0] != "lsb",
+            is_guarded=True,
         )
         results = [*self._classify_unmet(unmet_by_unit)]
         yield from results

@@ -104,7 +104,6 @@ class Units:
         sockets: tuple[tuple[str, bool], ...] = ((PRIVATE, True), (SYSTEM_BUS, False)),
         drop_ins: str = DROP_INS,
         guards: GuardFiles | None = None,
-        warn: Callable[[str], None] = lambda _text: None,
     ) -> None:
         self._begin_task = begin
         self._exited = exited
@@ -115,7 +114,6 @@ class Units:
         self._drop_ins = drop_ins
 
         self._guards = guards
-        self._warn = warn
         self._wanted_guards = GuardUnits(frozenset(), lifted=frozenset())
         self._guards_lock = asyncio.Lock()
         self._has_unloaded_guards = False
@@ -573,6 +571,8 @@ class Units:
         # At once, because an administrator's next command may start the unit.
         for unit in wanted.lifted | (self._wanted_guards.units - wanted.units):
             self._guards.permit(unit)
+        for unit, record in wanted.start_records:
+            self._guards.permit_while(unit, record)
 
         self._wanted_guards = wanted
         self._begin_task(self._install_guards(self._guards))
@@ -601,10 +601,7 @@ class Units:
                         return
                     await self._follow_state(guards, bus, unit)
 
-                has_changed, errors = await in_a_thread(partial(guards.write, wanted.units))
-                for error in errors:
-                    self._warn(f"{error}, so a start outside the cluster is not prevented")
-
+                has_changed = await in_a_thread(partial(guards.write, wanted.units))
                 self._has_unloaded_guards |= has_changed
                 if self._has_unloaded_guards and (bus := await self._ensure_connected()):
                     await self._reload_manager(bus)
@@ -624,6 +621,8 @@ class Units:
         # Read these after the call, during which a start or a stop may have begun.
         wanted = self._wanted_guards
         if unit not in wanted.units - wanted.lifted or unit in self._ordered_units.values():
+            return
+        if unit in dict(wanted.start_records):
             return
 
         if state in RUNNING | CHANGING:

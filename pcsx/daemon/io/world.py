@@ -251,10 +251,9 @@ class World:
             self.feed,
             self._children.spawn,
             clock_ms=boottime_ms,
-            guards=GuardFiles()
+            guards=GuardFiles(lambda text: log("world", text, Priority.WARNING))
             if isinstance(node, Brain) and node.life_cycle.is_system_daemon
             else None,
-            warn=lambda text: log("world", text, Priority.WARNING),
         )
         self._discovery = MdnsDiscovery(self._settings.port, self._settings.address, self.feed)
 

@@ -6,18 +6,18 @@ thing, so the search that finds a second copy of them kills it (`Executor`).
 
 from __future__ import annotations
 
-import re
+from collections import Counter
 from collections.abc import Mapping
 from typing import Final
 
-from pcsx.agents.invoke import unit_of
+from pcsx.agents.invoke import start_record_path
 from pcsx.cib.document import Cib, by_sections
-from pcsx.cib.edit.read import agent_of
 from pcsx.cib.evaluate import RuleContext
 from pcsx.cib.resources.discovery import find_undiscovered
 from pcsx.cib.resources.left_alone import left_alone, meta_values, nodes_left_alone
 from pcsx.daemon.effects import Effect, GuardUnits
 from pcsx.daemon.executor.local_node import LocalNode
+from pcsx.daemon.member.guarded_units import ResourceUnit, UnitRole, list_units
 from pcsx.daemon.ports.part import CibApplied, MemberPart, MessageHandler, NewsHandler
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.duplicates import runs_under_control
@@ -30,7 +30,6 @@ from pcsx.values import Now, parse_bool
 
 REPAIR_INTERVAL_MS: Final = 60_000
 """Interval at which the guards are restored, in case another program has deleted them."""
-_UNIT_NAME: Final = re.compile(r"[\w:@\\-][\w:.@\\-]{0,200}", re.ASCII)
 
 
 class SoleStarter(MemberPart):
@@ -85,23 +84,31 @@ class SoleStarter(MemberPart):
     def _choose_guards(self, now: Now) -> GuardUnits:
         state = self._cluster_state
         cib = state.ledger.replica.cib
-        units = _list_units(cib)
+        units = list_units(cib)
 
         # Pacemaker must be able to start its units at boot, before this daemon runs.
         if not units or state.beside_pacemaker:
             return GuardUnits(frozenset(), lifted=frozenset())
 
-        # A unit can belong to several resources, and one that allows other starts has priority.
-        exempt = units.keys() - _list_single_resources(cib)
-        undiscovered = find_undiscovered(cib, units, self._describe_node(cib, now))
-        guarded = {units[id] for id in units.keys() - undiscovered} - {units[id] for id in exempt}
+        resources = {each.resource for each in units}
+        undiscovered = find_undiscovered(cib, resources, self._describe_node(cib, now))
+        local_units = [each for each in units if each.resource not in undiscovered]
+        guarded = frozenset(each.unit for each in local_units) - _list_exempt_units(cib)
 
         is_in_maintenance = parse_bool(self._local.attributes.get("maintenance", ""))
         if is_in_maintenance or nodes_left_alone(cib, [str(state.name)]):
-            return GuardUnits(frozenset(guarded), lifted=frozenset(guarded))
+            return GuardUnits(guarded, lifted=guarded)
 
-        unmanaged = {units[id] for id in left_alone(cib) if id in units}
-        return GuardUnits(frozenset(guarded), lifted=frozenset(guarded & unmanaged))
+        unmanaged = set(left_alone(cib))
+        lifted = guarded & {each.unit for each in units if each.resource in unmanaged}
+
+        host = self._local.executor.host
+        start_records = frozenset(
+            (each.unit, start_record_path(each.resource, host))
+            for each in local_units
+            if each.role is UnitRole.INDIRECT and each.unit in guarded - lifted
+        )
+        return GuardUnits(guarded, lifted, start_records)
 
     def _describe_node(self, cib: Cib, now: Now) -> RuleContext:
         state = self._cluster_state
@@ -129,28 +136,43 @@ class SoleStarter(MemberPart):
         )
 
 
-@by_sections("resources")
-def _list_units(cib: Cib) -> Mapping[str, str]:
-    """Return the unit of each resource that is one."""
-    units = {}
-    for primitive in cib.tree.iterfind("configuration/resources//primitive"):
-        id = primitive.get("id", "")
-        agent = (primitive.get("class", ""), "", primitive.get("type", ""))
-        if primitive.get("template"):
-            agent = agent_of(cib, id) or agent
+@by_sections("resources", "rsc_defaults")
+def _list_exempt_units(cib: Cib) -> frozenset[str]:
+    """Return the units that get no guard. Of a unit's resources, the most lenient one decides."""
+    units = list_units(cib)
+    single = _list_single_resources(cib)
+    unchecked = _list_unchecked_resources(cib)
+    user_counts = Counter(each.unit for each in units)
 
-        standard, _, type_ = agent
-        if standard in ("systemd", "service") and _UNIT_NAME.fullmatch(type_):
-            units[id] = unit_of(type_)
-    return units
+    def is_exempt(each: ResourceUnit) -> bool:
+        # A database runs on all nodes too, but its unit would start a former primary as a primary.
+        if each.role is UnitRole.RIVAL and each.keeps_data:
+            return each.resource in unchecked
+
+        # Such a unit's permit can follow only one resource.
+        if each.role is UnitRole.INDIRECT and user_counts[each.unit] > 1:
+            return True
+        return each.resource not in single
+
+    return frozenset(each.unit for each in units if is_exempt(each))
+
+
+@by_sections("resources", "rsc_defaults")
+def _list_unchecked_resources(cib: Cib) -> frozenset[str]:
+    """Return the primitives of which the user allows copies."""
+    return frozenset(
+        element.get("id", "")
+        for element, values in meta_values(cib, SKIP)
+        if SKIPPED in " ".join(values).replace(",", " ").split()
+    )
 
 
 @by_sections("resources", "rsc_defaults")
 def _list_single_resources(cib: Cib) -> frozenset[str]:
     """Return the primitives that must not run on a second node, unless the user allows that."""
-    ids = set()
-    for element, values in meta_values(cib, SKIP):
-        is_cloned = next(element.iterancestors("clone", "master", "bundle"), None) is not None
-        if not is_cloned and SKIPPED not in " ".join(values).replace(",", " ").split():
-            ids.add(element.get("id", ""))
-    return frozenset(ids)
+    uncloned = {
+        element.get("id", "")
+        for element in cib.tree.iterfind("configuration/resources//primitive")
+        if next(element.iterancestors("clone", "master", "bundle"), None) is None
+    }
+    return frozenset(uncloned - _list_unchecked_resources(cib))

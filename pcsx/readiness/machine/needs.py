@@ -15,6 +15,8 @@ from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
 from pathlib import PurePosixPath
 from typing import Final, NamedTuple
 
+from pcsx.agents.invoke import unit_of
+from pcsx.common.start_guards import guard_path
 from pcsx.readiness.machine.facts import DEBIAN, RED_HAT, SUSE, InterfaceAddress, MachineFacts
 
 _INSTALL_COMMANDS: Final = {DEBIAN: "apt install", RED_HAT: "dnf install", SUSE: "zypper install"}
@@ -92,7 +94,9 @@ def process(
 
 def not_enabled(node: MachineFacts, *units: str) -> Iterator[Unmet]:
     """Require that systemd does not start *units* at boot."""
-    return (_unit_conflict(name, "starts at boot") for name in units if node.unit(name).is_enabled)
+    for name in units:
+        if node.unit(name).is_enabled and not node.kind(guard_path(unit_of(name))):
+            yield _unit_conflict(name, "starts at boot")
 
 
 def not_running(node: MachineFacts, unit: str) -> Iterator[Unmet]:
@@ -104,9 +108,7 @@ def not_running(node: MachineFacts, unit: str) -> Iterator[Unmet]:
 def left_to_cluster(node: MachineFacts, *units: str) -> Iterator[Unmet]:
     """Require that systemd neither runs *units* now nor starts them at boot."""
     for name in units:
-        yield from not_enabled(node, name)
-        if not node.unit(name).is_enabled:
-            yield from not_running(node, name)
+        yield from [*not_enabled(node, name)] or not_running(node, name)
 
 
 def _unit_conflict(unit: str, state: str) -> Unmet:

@@ -1,8 +1,14 @@
 """The description of MariaDB Galera Cluster."""
 
+from collections.abc import Mapping
 from typing import Final
 
 from pcsx.services.model import Provides, ServiceAgent, ServiceDescription
+
+
+def _find_units(params: Mapping[str, str]) -> tuple[str, ...]:
+    return () if params.get("config") else ("mariadb",)
+
 
 SERVER_AGENT: Final = ServiceAgent(
     "ocf:heartbeat:galera",
@@ -11,6 +17,7 @@ SERVER_AGENT: Final = ServiceAgent(
     provides=Provides.DATA,
     is_found_by_id=False,
     has_adapter=True,
+    find_packaged_units=_find_units,
     record_suffixes=("-bootstrap", "-last-committed", "-no-grastate", "-safe-to-bootstrap"),
 )
 _TLS_AGENT: Final = ServiceAgent(

@@ -1,8 +1,14 @@
 """The description of an NFS server and its exports."""
 
+from collections.abc import Mapping
 from typing import Final
 
 from pcsx.services.model import Provides, ServiceAgent, ServiceDescription
+
+
+def _find_units(params: Mapping[str, str]) -> tuple[str, ...]:
+    return () if params.get("nfs_init_script") else ("nfs-server",)
+
 
 SERVICE: Final = ServiceDescription(
     agents=(
@@ -13,6 +19,8 @@ SERVICE: Final = ServiceDescription(
             provides=Provides.DATA,
             is_found_by_id=False,
             related_types=r"nfs\w*",
+            find_packaged_units=_find_units,
+            starts_packaged_units=True,
         ),
         ServiceAgent(
             "ocf:heartbeat:exportfs",

@@ -1,8 +1,15 @@
 """The description of PostgreSQL with the stock agent `pgsql`."""
 
+from collections.abc import Mapping
 from typing import Final
 
 from pcsx.services.model import Provides, ServiceAgent, ServiceDescription
+from pcsx.services.postgresql.service import find_units_of
+
+
+def _find_units(params: Mapping[str, str]) -> tuple[str, ...]:
+    return find_units_of(params.get("pgdata") or "/var/lib/pgsql/data", params.get("config", ""))
+
 
 SERVICE: Final = ServiceDescription(
     agents=(
@@ -14,6 +21,7 @@ SERVICE: Final = ServiceDescription(
             is_found_by_id=False,
             related_types=r"pgsql\w*",
             port_parameter="pgport",
+            find_packaged_units=_find_units,
         ),
     ),
 )

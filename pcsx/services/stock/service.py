@@ -1,5 +1,6 @@
 """The description of the agents and units of which pcsx knows too little for a folder each."""
 
+from collections.abc import Mapping
 from typing import Final
 
 from pcsx.services.model import Provides, ServiceAgent, ServiceDescription
@@ -38,6 +39,16 @@ def _container(type_: str) -> ServiceAgent:
     return agent._replace(is_killable=True, kill_parameter="force_kill")
 
 
+def _find_mysql_units(params: Mapping[str, str]) -> tuple[str, ...]:
+    has_own_data = params.get("datadir", "").rstrip("/") not in ("", "/var/lib/mysql")
+    return () if has_own_data else ("mariadb", "mysql", "mysqld")
+
+
+def _mysql(type_: str, related: str = "") -> ServiceAgent:
+    agent = _stateful(f"ocf:heartbeat:{type_}", Provides.DATA, related, port=3306)
+    return agent._replace(find_packaged_units=_find_mysql_units)
+
+
 _STORAGE: Final = (
     _stateful("ocf:heartbeat:LVM", Provides.STORAGE),
     _stateful("ocf:heartbeat:LVM-activate", Provides.STORAGE),
@@ -62,8 +73,8 @@ _STORAGE: Final = (
     _stateful("ocf:pacemaker:o2cb"),
 )
 _DATABASES: Final = (
-    _stateful("ocf:heartbeat:mariadb", Provides.DATA, port=3306),
-    _stateful("ocf:heartbeat:mysql", Provides.DATA, related="mysqld?(?!-proxy)", port=3306),
+    _mysql("mariadb"),
+    _mysql("mysql", related="mysqld?(?!-proxy)"),
     _stateful("ocf:heartbeat:SAPDatabase"),
     _stateful("ocf:heartbeat:db2"),
     _stateful("ocf:heartbeat:ids"),

@@ -12,13 +12,7 @@ from typing import Final
 from pcsx.common.lean import dataclass
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.servers import ServerConfig, ServerTest, option_values
-
-APACHE_CONFIGS: Final = (
-    "/etc/apache2/httpd.conf",
-    "/etc/apache2/apache2.conf",
-    "/etc/httpd/conf/httpd.conf",
-)
-"""The main files on SUSE, Debian and Red Hat, in the order in which Apache's agent tries them."""
+from pcsx.services.web.service import APACHE_CONFIGS
 
 
 @dataclass(slots=True)

@@ -15,8 +15,9 @@ from pcsx.readiness.machine.service_checks import (
     not_started_at_boot,
 )
 from pcsx.readiness.start_checks import StartCheck
-from pcsx.services.web.apache import APACHE, APACHE_CONFIGS, apache_default_config
+from pcsx.services.web.apache import APACHE, apache_default_config
 from pcsx.services.web.nginx import NGINX
+from pcsx.services.web.service import APACHE_CONFIGS, find_nginx_units
 
 _APACHE_PROGRAMS: Final = ("httpd2", "apache2", "httpd")
 _SUSE_APACHE_CONFIG: Final = APACHE_CONFIGS[0]
@@ -63,8 +64,7 @@ def _apache_command(params: Params, node: MachineFacts) -> StartCommand | None:
 
 
 def _check_nginx(check: StartCheck, params: Params, node: MachineFacts) -> Iterator[Unmet]:
-    if params.get("configfile", "/etc/nginx/nginx.conf") == "/etc/nginx/nginx.conf":
-        yield from not_started_at_boot(check, node, "nginx")
+    yield from not_started_at_boot(check, node, *find_nginx_units(params))
 
 
 def _nginx_command(params: Params, node: MachineFacts) -> StartCommand:

@@ -32,6 +32,7 @@ class Rig:
         self.news: asyncio.Queue[UnitChanged] = asyncio.Queue()
         self.children: list[Invocation] = []
         self.place = path
+        self.warnings: list[str] = []
         (path / "etc").mkdir()
         self.units = Units(
             owner.create_task,
@@ -41,7 +42,7 @@ class Rig:
             clock_ms=boottime_ms,
             sockets=((str(path / "private"), True),),
             drop_ins=str(path / "system"),
-            guards=GuardFiles(str(path / "etc"), str(path / "permits")),
+            guards=GuardFiles(self.warnings.append, str(path / "etc"), str(path / "permits")),
         )
         self._number = 0
 
@@ -65,7 +66,7 @@ class Rig:
 
     @property
     def permitted(self) -> set[str]:
-        return {path.stem for path in self.place.glob("permits/*")}
+        return {path.stem for path in self.place.glob("permits/*") if path.exists()}
 
     @property
     def drop_in(self) -> Path:
@@ -434,6 +435,30 @@ def test_guarded_unit_is_permitted_only_from_its_start_to_its_stop(tmp_path: Pat
         assert (await rig.exits.get()).code == 0
 
     with_rig(tmp_path, body, web="inactive")
+
+
+def test_unit_that_an_agent_starts_is_permitted_while_its_resource_is_started(tmp_path: Path):
+    record = tmp_path / "web.json"
+    units = frozenset({"web.service"})
+
+    async def story(rig: Rig) -> None:
+        rig.guard("web", lifted=("web",))
+        rig.units.guard(GuardUnits(units, frozenset(), frozenset({("web.service", str(record))})))
+        assert rig.permitted == set()
+
+        await until(lambda: rig.guarded == {"web"})
+        record.touch()
+        assert rig.permitted == {"web"}
+
+    with_rig(tmp_path, story, web="inactive")
+
+
+def test_permit_that_cannot_be_revoked_is_reported(tmp_path: Path):
+    (tmp_path / "web.service").mkdir()
+    warnings: list[str] = []
+
+    GuardFiles(warnings.append, permits=str(tmp_path)).revoke("web.service")
+    assert "not prevented" in warnings[0]
 
 
 def test_running_unit_is_permitted_before_it_gets_its_guard(tmp_path: Path):

@@ -96,6 +96,53 @@ def test_booting_node_keeps_its_guards_while_it_replays_an_old_maintenance(monke
     assert set(site.orders["n3"]) == {GuardUnits(frozenset({"bill.service"}), lifted=frozenset())}
 
 
+def primitive(id: str, agent: str, **params: str):
+    """Return a disabled primitive."""
+    standard, *provider, type = agent.split(":")
+    element = etree.Element("primitive", {"id": id, "class": standard, "type": type})
+    if provider:
+        element.set("provider", provider[0])
+
+    for tag, values in (("instance", params), ("meta", {"target-role": "Stopped"})):
+        block = etree.SubElement(element, f"{tag}_attributes", id=f"{id}-{tag}")
+        for name, value in values.items():
+            etree.SubElement(block, "nvpair", id=f"{id}-{name}", name=name, value=value)
+    return element
+
+
+def cloned(element):
+    clone = etree.Element("clone", id=f"{element.get('id')}-clone")
+    clone.append(element)
+    return clone
+
+
+def test_units_of_servers_that_an_agent_starts_are_guarded_too(monkeypatch):
+    site = GuardedSite(monkeypatch)
+    debian = "/etc/postgresql/15/main/postgresql.conf"
+    resources = (
+        primitive("www", "ocf:heartbeat:nginx"),
+        primitive("old", "lsb:old"),
+        primitive("backup", "ocf:pcsx:job", timer="backup.timer"),
+        cloned(primitive("pg", "ocf:heartbeat:pgsql", pgdata="/srv/pg", config=debian)),
+        # These leave the packages' units to the machine.
+        primitive("intranet", "ocf:heartbeat:apache", configfile="/srv/apache.conf"),
+        cloned(primitive("edge", "ocf:heartbeat:apache")),
+        primitive("share1", "ocf:heartbeat:nfsserver"),
+        primitive("share2", "ocf:heartbeat:nfsserver"),
+    )
+    site.edit(add("resources", *resources))
+
+    order = site.orders["n1"][-1]
+    services = {f"{name}.service" for name in ("bill", "nginx", "old", "postgresql@15-main")}
+    assert order.units == {*services, "backup.timer"} and not order.lifted
+    assert order.start_records == {("old.service", "/run/pcsx/started/old.json")}
+
+    site.edit(lambda tree: set_meta(tree, "primitive", "old", "is-managed", "false"))
+    site.edit(lambda tree: set_meta(tree, "clone", "pg-clone", "maintenance", "true"))
+    order = site.orders["n1"][-1]
+    assert order.lifted == {"old.service", "postgresql@15-main.service"} and not order.start_records
+
+
 @pytest.fixture
 def site(monkeypatch) -> Site:
     """A site with a stack."""
