@@ -31,6 +31,7 @@ from pcsx.agents.types import (
 )
 from pcsx.common.fence_kinds import is_plugin, is_sbd
 from pcsx.common.lean import dataclass
+from pcsx.common.unit_names import unit_of
 from pcsx.services.app.config import Application, unit_name
 from pcsx.services.catalog import COMMAND_AGENTS, KILL_PARAMETERS, KILLABLE_AGENTS
 from pcsx.text.redact import secrets_in
@@ -207,14 +208,6 @@ def unit_of_resource(agent: tuple[str, str, str], resource: str) -> str:
     if agent in COMMAND_AGENTS:
         return unit_name(resource)
     return unit_of(agent[2]) if agent[0] in ("systemd", "service", "lsb") else ""
-
-
-_UNIT_KINDS: Final = (".service", ".socket", ".mount", ".timer", ".path", ".target")
-
-
-def unit_of(type_: str) -> str:
-    """Return the systemd unit for a resource type; without a suffix it is a service."""
-    return type_ if type_.endswith(_UNIT_KINDS) else f"{type_}.service"
 
 
 SECRET: Final = "lrm://"

@@ -3,9 +3,13 @@
 from __future__ import annotations
 
 import re
+import subprocess
 from collections import Counter
 from pathlib import Path
 
+import pytest
+
+from pcsx.agents.invoke import Host
 from pcsx.services import catalog
 from pcsx.services.catalog import AGENTS, SERVICES, import_from_services
 from pcsx.services.model import parse_key
@@ -74,3 +78,9 @@ def test_descriptions_agree_with_the_files_of_their_folders():
         # As a package, such a module would not be found.
         assert not any((folder / n).is_dir() for n in ("readiness", "problems")), name
         assert not (SHELL_DIRECTORY / name / "recipe").is_dir(), name
+
+
+@pytest.mark.parametrize("type", sorted(catalog.BUNDLED_PROGRAMS))
+def test_bundled_agent_needs_no_third_party_package(type):
+    argv = Host().bundled(catalog.BUNDLED_PROGRAMS[type])
+    assert b"<resource-agent" in subprocess.check_output([*argv, "meta-data"])

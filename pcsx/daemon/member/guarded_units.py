@@ -7,9 +7,9 @@ from collections.abc import Iterator
 from enum import Enum, auto
 from typing import Final, NamedTuple
 
-from pcsx.agents.invoke import unit_of
 from pcsx.cib.document import Cib, by_sections
 from pcsx.cib.edit.read import agents_everywhere, every_parameter
+from pcsx.common.unit_names import unit_of
 from pcsx.services.catalog import AGENTS
 from pcsx.services.model import parse_key
 

@@ -15,8 +15,8 @@ from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
 from pathlib import PurePosixPath
 from typing import Final, NamedTuple
 
-from pcsx.agents.invoke import unit_of
 from pcsx.common.start_guards import guard_path
+from pcsx.common.unit_names import unit_of
 from pcsx.readiness.machine.facts import DEBIAN, RED_HAT, SUSE, InterfaceAddress, MachineFacts
 
 _INSTALL_COMMANDS: Final = {DEBIAN: "apt install", RED_HAT: "dnf install", SUSE: "zypper install"}

@@ -8,8 +8,9 @@ from dataclasses import replace
 from typing import Final
 
 from pcsx.agents.find import InstalledAgents
-from pcsx.agents.invoke import Host, unit_of
+from pcsx.agents.invoke import Host
 from pcsx.agents.names import AgentName
+from pcsx.common.unit_names import unit_of
 from pcsx.errors import PcsxError
 from pcsx.pe.model import WorkingSet
 from pcsx.readiness.check_results import classify_unmet, compared_files

@@ -12,8 +12,8 @@ from collections import deque
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import Final, NamedTuple
 
-from pcsx.agents.invoke import unit_of
 from pcsx.cib.document import Cib
+from pcsx.common.unit_names import unit_of
 from pcsx.errors import Finding, PcsxError
 from pcsx.protocol import Request, RunAgent
 from pcsx.shell.agents.runs import run_without_daemon
