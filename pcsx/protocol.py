@@ -276,10 +276,6 @@ class GetEvents(Request["HistoryPage"], do="story", only_reads=True):
     before: int = 0
 
 
-GetStory: Final = GetEvents
-"""Its released name, which programs that use `pcsx.client` may import."""
-
-
 class TicketSet(Request[dict[str, object]], do="ticket"):
     """Change the state of *ticket* at this site, as in `cib.tickets.TicketChange`.
 
@@ -418,10 +414,6 @@ class NodeInfo(Request["NodeDescription"], do="info", only_reads=True):
     """
 
     managers: bool = False
-
-
-LobbyInfo = NodeInfo
-"""The name in releases up to 0.3, kept for programs that pass this request to `pcsx.client`."""
 
 
 class RingStatus(Request[dict[str, Any]], do="ring", only_reads=True):

@@ -16,7 +16,7 @@ from datetime import datetime
 
 from pcsx.agents.invoke import Host
 from pcsx.agents.types import Invocation
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.cib.state.status import Situation
 from pcsx.common.group_wire import Arrived, Placed
 from pcsx.common.lean import dataclass
@@ -34,9 +34,6 @@ from pcsx.ring.port import (
     ToWitness,
 )
 from pcsx.status.model import DaemonFacts
-
-SendToHeart = SendFrame
-"""A frame to send to the heart."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -534,7 +531,7 @@ class UseIdentity:
 
 
 Effect = (
-    SendToHeart
+    SendFrame
     | Persist
     | Spawn
     | LoadAgent

@@ -14,7 +14,7 @@ from pcsx.common.fencing_hardware import FencingHardware
 from pcsx.common.lean import dataclass
 from pcsx.daemon.state.ledger import Ledger
 from pcsx.errors import PcsxError
-from pcsx.pe import Transition
+from pcsx.pe.transition import Transition
 from pcsx.protocol import GroupSend
 from pcsx.readiness.model import DiskFault
 from pcsx.readiness.partial_forecast import ForecastResult
@@ -36,10 +36,6 @@ class Caller:
     groups: tuple[str, ...] = ()
     container: str = ""
     """The bundle node, if the client is a tool in its container that connects through pipes."""
-
-
-HeartSays = FromHeart
-"""A frame from the heart. Most frames are for the ring, the membership and messaging layer."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -352,7 +348,7 @@ class Terminate:
 
 Event = (
     Tick
-    | HeartSays
+    | FromHeart
     | RingStepped
     | DiskPersisted
     | DiskFailed

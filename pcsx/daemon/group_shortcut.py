@@ -22,7 +22,7 @@ from typing import Final
 
 from pcsx.common.group_wire import NO_ANSWER, Placed, pack_reply
 from pcsx.daemon import events
-from pcsx.daemon.effects import Effect, PackedReplies, Reply, SendToHeart
+from pcsx.daemon.effects import Effect, PackedReplies, Reply
 from pcsx.daemon.member.member import Member
 from pcsx.daemon.requests.dispatch import group_reply_callback, surely_may_send
 from pcsx.daemon.services.interface import ServiceReplyCallback
@@ -31,6 +31,7 @@ from pcsx.protocol import HEADER, GroupSend
 from pcsx.ring.codec import Malformed
 from pcsx.ring.fixed_format import DATA, ORDERED, OrderedMessage, head_of, read_data, read_ordered
 from pcsx.ring.messages import MESSAGES, Ack, Data, Ordered
+from pcsx.ring.port import FromHeart, SendFrame
 from pcsx.ring.services.service_messages import SENT_HEAD, SENT_MARK, is_sent
 from pcsx.ring.transport.frames import Boot, PeerMessage, Transmit
 from pcsx.ring.view.total_order import TotalOrder
@@ -93,7 +94,7 @@ class GroupShortcut:
 
     def step(self, event: events.Event, now_ms: int, more: bool) -> list[Effect] | None:
         """Return the effects of *event*, like `Brain.step`; None if it needs the regular path."""
-        if event.__class__ is events.HeartSays and event.frame.__class__ is PeerMessage:
+        if event.__class__ is FromHeart and event.frame.__class__ is PeerMessage:
             is_handled = self._receive(event.frame, now_ms, more)
         elif event.__class__ is events.Requested and event.request.__class__ is GroupSend:
             is_handled = self._send(event, event.request, now_ms, more)
@@ -197,7 +198,7 @@ class GroupShortcut:
 
     def send_direct(self, nodes: Sequence[int], data: bytes) -> None:
         """Send *data* to *nodes* on the direct path."""
-        self._effects.append(SendToHeart(Transmit(tuple(nodes), data, direct=True)))
+        self._effects.append(SendFrame(Transmit(tuple(nodes), data, direct=True)))
 
     def deliver(self, first: int, items: Sequence[OrderedMessage]) -> None:
         """Collect the replies to clients for *items*, whose sequence numbers begin at *first*."""

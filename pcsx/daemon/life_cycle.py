@@ -23,9 +23,10 @@ from datetime import UTC, datetime
 from random import Random
 from typing import Final, Protocol
 
-from pcsx.agents import AgentDescription, Host
+from pcsx.agents.invoke import Host
+from pcsx.agents.metadata import AgentDescription
 from pcsx.agents.types import Invocation
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.common.fencing_hardware import FencingHardware
 from pcsx.common.lean import dataclass
 from pcsx.daemon import events
@@ -41,7 +42,6 @@ from pcsx.daemon.effects import (
     NotifyServiceManager,
     RememberStopped,
     SaveAttributes,
-    SendToHeart,
     Spawn,
     StartNewBoot,
 )
@@ -57,7 +57,7 @@ from pcsx.daemon.ports.member import ReplyCallback
 from pcsx.errors import Failed, NoCluster
 from pcsx.ring.config import RingConfig, RingNode
 from pcsx.ring.log.wal import BOOTS_AHEAD
-from pcsx.ring.port import Note, Priority
+from pcsx.ring.port import Note, Priority, SendFrame
 from pcsx.ring.transport.frames import Unconfigure
 from pcsx.ring.transport.primitives import require_suite
 from pcsx.values import Now
@@ -477,7 +477,7 @@ class LifeCycle:
             *self._observer.on_state_discarded(""),
             NotifyServiceManager("waiting to join a cluster"),
         ]
-        return [*effects, SendToHeart(Unconfigure()), *answers, *self._exit_if_terminated()]
+        return [*effects, SendFrame(Unconfigure()), *answers, *self._exit_if_terminated()]
 
     def left_ring(self, effect: LeftRing, now: Now) -> list[Effect]:
         """Handle this node's exit from the ring: stay stopped, leave the cluster, or restart."""

@@ -23,7 +23,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pcsx import __version__
-from pcsx.agents import Host
+from pcsx.agents.invoke import Host
 from pcsx.daemon.io import journal, process_groups
 from pcsx.daemon.io.fips_mode import usable_suites
 from pcsx.daemon.io.heart import HeartSettings, run_heart

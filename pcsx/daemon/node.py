@@ -14,8 +14,8 @@ from dataclasses import replace
 from random import Random
 from typing import Final, cast
 
-from pcsx.agents import Host
-from pcsx.cib import Cib
+from pcsx.agents.invoke import Host
+from pcsx.cib.document import Cib
 from pcsx.cib.security.access import is_enabled
 from pcsx.cib.state.status import Situation
 from pcsx.daemon import events

@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.cib.security.access import Mode, Rights, can, is_limited
 from pcsx.cib.security.subject import Subject
 from pcsx.common.lean import dataclass

@@ -15,7 +15,7 @@ from pcsx.daemon import events
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.group_shortcut import GroupShortcut
 from pcsx.daemon.member.member import Member
-from pcsx.ring.port import SendFrame
+from pcsx.ring.port import FromHeart, SendFrame
 from pcsx.ring.transport.frames import PeerMessage
 from pcsx.values import Now, Tick, earlier
 
@@ -47,7 +47,7 @@ class Shortcut:
             self.groups.close()
         if not self._is_for_ring(event, now):
             return event
-        assert isinstance(event, events.HeartSays | Tick)
+        assert isinstance(event, FromHeart | Tick)
         self._ring.out.batching = more and event.__class__ is not Tick
         ring_effects = self._ring.step(event, now)
         frames: list[Effect] = [effect for effect in ring_effects if effect.__class__ is SendFrame]
@@ -62,9 +62,7 @@ class Shortcut:
         if event.__class__ is Tick:
             is_ring_only = self._parts_deadline_ms is None or now.ms < self._parts_deadline_ms
         else:
-            is_ring_only = (
-                event.__class__ is events.HeartSays and event.frame.__class__ is PeerMessage
-            )
+            is_ring_only = event.__class__ is FromHeart and event.frame.__class__ is PeerMessage
         return is_ring_only and not self._parts_need_heartbeats
 
     def _open_groups(self) -> GroupShortcut | None:

@@ -13,8 +13,8 @@ import shlex
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from pcsx.agents import Exit, outcome_of
-from pcsx.agents.outcome import CONFIGURED, INSTALLED, last_words
+from pcsx.agents.outcome import CONFIGURED, INSTALLED, last_words, outcome_of
+from pcsx.agents.types import Exit
 from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.excuses import PATH_PATTERN, Excuse, ExcuseFinder, parse_addresses
 from pcsx.readiness.machine.facts import MachineFacts

@@ -25,8 +25,8 @@ from pcsx.ring.codec import Malformed
 from pcsx.ring.config import WITNESS, Address, RingConfig
 from pcsx.ring.exposed_keys import unexposed
 from pcsx.ring.feature_levels import FEATURES, Range, level_mismatch, speaks
-from pcsx.ring.log import Log
 from pcsx.ring.log.disk_faults import DiskFaults
+from pcsx.ring.log.raft import Log
 from pcsx.ring.log.reconfiguration import held_back
 from pcsx.ring.messages import (
     Ack,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import subprocess
 
-from pcsx.agents import Exit, Invocation
+from pcsx.agents.types import Exit, Invocation
 
 
 def run(made: Invocation) -> Exit:

@@ -6,7 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from pcsx.agents import AgentName, Host, InstalledAgents, ocf_root_of, parse_agent
+from pcsx.agents.find import InstalledAgents, ocf_root_of
+from pcsx.agents.invoke import Host
+from pcsx.agents.names import AgentName, parse_agent
 
 
 def program(path: Path, text: str = "#!/bin/sh\n") -> None:

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from pcsx.agents import Host, fence_invocation, metadata_invocation
 from pcsx.agents.find import InstalledAgents
+from pcsx.agents.invoke import Host, fence_invocation, metadata_invocation
 from pcsx.agents.metadata import parse_metadata
 from pcsx.agents.names import AgentName, parse_agent
 

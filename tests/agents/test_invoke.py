@@ -8,18 +8,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from pcsx.agents import (
-    Call,
-    Host,
-    Invocation,
-    OperationStatus,
-    Outcome,
-    fence_invocation,
-    invocation_of,
-    metadata_invocation,
-    parse_agent,
-    parse_metadata,
-)
+from pcsx.agents.invoke import Call, Host, fence_invocation, invocation_of, metadata_invocation
+from pcsx.agents.metadata import parse_metadata
+from pcsx.agents.names import parse_agent
+from pcsx.agents.types import Invocation, OperationStatus, Outcome
 
 HOST = Host(node="a", run_dir="/run/x", compat_dir="/run/x/compat", python="/usr/bin/python3")
 

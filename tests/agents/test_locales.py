@@ -4,15 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.agents import (
-    Call,
-    Host,
-    fence_invocation,
-    invocation_of,
-    metadata_invocation,
-    parse_agent,
-)
+from pcsx.agents.invoke import Call, Host, fence_invocation, invocation_of, metadata_invocation
 from pcsx.agents.locales import untranslated
+from pcsx.agents.names import parse_agent
 
 GERMAN = "de_DE.UTF-8"
 

@@ -5,8 +5,10 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-from pcsx.agents import AgentName, Call, Host, invocation_of, metadata_invocation, outcome_of
+from pcsx.agents.invoke import Call, Host, invocation_of, metadata_invocation
 from pcsx.agents.metadata import parse_metadata
+from pcsx.agents.names import AgentName
+from pcsx.agents.outcome import outcome_of
 from pcsx.status.agent_health import PREFIX, add_health, health_problems, lines_in
 from tests.agents.running import run
 

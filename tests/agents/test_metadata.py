@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from pcsx.agents import metadata_from_json, parse_metadata
+from pcsx.agents.metadata import metadata_from_json, parse_metadata
 from pcsx.errors import Refused
 from pcsx.values import RoleName
 from tests.recorded import RECORDED
@@ -152,7 +152,9 @@ def test_a_file_of_agents_is_read_whole():
     reason="resource-agents is not installed",
 )
 def test_an_installed_agent_describes_itself():
-    from pcsx.agents import Host, Invocation, metadata_invocation, parse_agent
+    from pcsx.agents.invoke import Host, metadata_invocation
+    from pcsx.agents.names import parse_agent
+    from pcsx.agents.types import Invocation
     from tests.agents.running import run
 
     name = parse_agent("ocf:heartbeat:Dummy")

@@ -6,7 +6,7 @@ from itertools import product
 
 import pytest
 
-from pcsx.agents import AgentName, parse_agent
+from pcsx.agents.names import AgentName, parse_agent
 from pcsx.values import is_secret
 
 

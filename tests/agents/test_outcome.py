@@ -9,7 +9,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from pcsx.agents import Exit, OperationStatus, Outcome, outcome_of
+from pcsx.agents.outcome import outcome_of
+from pcsx.agents.types import Exit, OperationStatus, Outcome
 
 
 @pytest.mark.parametrize("code", [0, 1, 5, 7, 8, 9, 190, 191])

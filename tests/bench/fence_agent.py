@@ -15,7 +15,8 @@ import sys
 from statistics import median
 from typing import Final
 
-from pcsx.agents import Exit, Host, Invocation, Outcome, fence_invocation
+from pcsx.agents.invoke import Host, fence_invocation
+from pcsx.agents.types import Exit, Invocation, Outcome
 from pcsx.daemon.io.children import Children
 
 ROUNDS: Final = 5

@@ -20,7 +20,7 @@ from typing import Any, Final
 
 from tabulate import tabulate
 
-from pcsx.agents import OperationStatus, Outcome
+from pcsx.agents.types import OperationStatus, Outcome
 from pcsx.cib.state.status import Situation
 from pcsx.daemon import effects as out
 from pcsx.daemon import events

@@ -20,7 +20,8 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Final
 
-from pcsx.agents import Exit, Host, Invocation
+from pcsx.agents.invoke import Host
+from pcsx.agents.types import Exit, Invocation
 from pcsx.daemon.effects import Spawn
 from pcsx.daemon.events import ChildExited
 from pcsx.daemon.executor.executor import ExecuteOrder, OperationReport

@@ -21,7 +21,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.cib.objects import Document
 from pcsx.cib.state.status import NodeStateRecord, OperationRecord, ResourceHistory, Situation, bare
 from pcsx.daemon.effects import PlanTransition, PrepareLoss

@@ -22,7 +22,7 @@ from pathlib import Path
 from tabulate import tabulate
 
 from pcsx.agents.bundled.fence_pcsx_demo import processes
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.client import Client
 from pcsx.errors import PcsxError
 from pcsx.protocol import GetCib

@@ -22,7 +22,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Final, Protocol
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.shell.output.running import nodes_of
 from tests.bench.figures import Row, compared
 from tests.bench.installed import install

@@ -29,7 +29,7 @@ from typing import Any, Final
 
 from tabulate import tabulate
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.cib.objects import Document, NodeState
 from pcsx.cib.state.status import Situation, bare
 from pcsx.daemon.controller.past_decisions import Decisions

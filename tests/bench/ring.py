@@ -22,8 +22,8 @@ from typing import Any, Final
 
 from tabulate import tabulate
 
-from pcsx.cib import Cib
 from pcsx.cib.changes.patch import diff
+from pcsx.cib.document import Cib
 from pcsx.client import Client, Group, payload_of, watch_quorum
 from pcsx.protocol import ClusterSetup, Commit, GetCib, NodeInfo, Request, SetupNode, Tool
 from pcsx.shell.demo.nodes import Nodes

@@ -34,8 +34,7 @@ from pcsx.daemon.state.messages import NodeStatus, Orders
 from pcsx.daemon.state.ownership import ClaimsChanged
 from pcsx.daemon.state.records import OpRecord
 from pcsx.daemon.state.takeover_wait import Takeover
-from pcsx.pe import GraphAction, Transition
-from pcsx.pe.transition import ActionKind
+from pcsx.pe.transition import ActionKind, GraphAction, Transition
 from pcsx.ring.port import Quorum, View, ViewId, ViewMember
 from pcsx.ring.transport.frames import Boot, ReachReason
 from pcsx.values import Now, Tick

@@ -3,7 +3,7 @@
 from hypothesis import strategies as st
 from lxml import etree
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 
 _TAGS = ("configuration", "group", "primitive", "meta_attributes", "nvpair", "rule")
 _IDS = ("", "", "a", "b", "c", "d", "e")

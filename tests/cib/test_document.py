@@ -3,8 +3,7 @@
 import pytest
 from lxml import etree
 
-from pcsx.cib import Cib, Version
-from pcsx.cib.document import MAX_BYTES, SLICE, by_sections
+from pcsx.cib.document import MAX_BYTES, SLICE, Cib, Version, by_sections
 from pcsx.errors import Refused
 
 BOMB = b"""<!DOCTYPE cib [<!ENTITY a "aaaaaaaaaa"><!ENTITY b "&a;&a;&a;&a;&a;&a;&a;&a;&a;&a;">

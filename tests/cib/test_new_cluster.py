@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from lxml import etree
 
-from pcsx.cib import Version
+from pcsx.cib.document import Version
 from pcsx.cib.new_cluster import BOOTSTRAP, RESOURCE_DEFAULTS, first_document
 from tests.pe.small import NOON, cluster, decided, history, operation, pairs, primitive
 

@@ -12,8 +12,8 @@ from unittest import mock
 
 import pytest
 
-from pcsx.cib import Cib
 from pcsx.cib.changes.replica import Diverged, Replica, propose
+from pcsx.cib.document import Cib
 from pcsx.cib.new_cluster import first_document
 from pcsx.common import checksums
 from tests.rigs import RIGS

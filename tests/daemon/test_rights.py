@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.cib.edit.references import drop
 from pcsx.cib.security.subject import AskingNode, Subject
 from pcsx.daemon.requests.table import TABLE

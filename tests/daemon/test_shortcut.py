@@ -13,6 +13,7 @@ from pcsx.daemon.member.member import Member
 from pcsx.daemon.services.interface import UNORDERED_MAX
 from pcsx.daemon.state.compression import PACK_FROM
 from pcsx.protocol import GroupJoin, GroupLeave, GroupSend, StoreSet
+from pcsx.ring.port import FromHeart
 from pcsx.values import earlier
 from tests.sim.chaos import RESOURCES
 from tests.sim.cluster import Call, Cluster
@@ -163,7 +164,7 @@ def test_rounds_of_an_idle_cluster_reach_no_part(monkeypatch):
     cluster.run(5000)
     monkeypatch.setattr(Member, "step", lambda *given: long_way.append(given[1]) or step(*given))
     cluster.run(20_000)
-    assert not [event for event in long_way if isinstance(event, events.HeartSays)]
+    assert not [event for event in long_way if isinstance(event, FromHeart)]
     assert len(long_way) < 30
 
 

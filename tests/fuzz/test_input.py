@@ -7,7 +7,7 @@ from random import Random
 
 import pytest
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.cib.editable import unseal
 from pcsx.errors import PcsxError, Refused
 from pcsx.shell.crm import Workspace, read, show

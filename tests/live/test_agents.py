@@ -10,8 +10,11 @@ from pathlib import Path
 
 import pytest
 
-from pcsx.agents import Exit, Host, InstalledAgents, Invocation, metadata_invocation, parse_metadata
+from pcsx.agents.find import InstalledAgents
+from pcsx.agents.invoke import Host, metadata_invocation
+from pcsx.agents.metadata import parse_metadata
 from pcsx.agents.names import AgentName
+from pcsx.agents.types import Exit, Invocation
 from pcsx.daemon.io.children import Children
 
 pytestmark = pytest.mark.live

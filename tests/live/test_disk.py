@@ -10,8 +10,8 @@ from typing import Any
 
 import pytest
 
-from pcsx.cib import Cib
 from pcsx.cib.changes.patch import diff
+from pcsx.cib.document import Cib
 from pcsx.client import Client
 from pcsx.errors import PcsxError
 from pcsx.protocol import Commit, GetCib

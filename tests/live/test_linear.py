@@ -16,8 +16,8 @@ from typing import Any
 
 import pytest
 
-from pcsx.cib import Cib
 from pcsx.cib.changes.patch import diff
+from pcsx.cib.document import Cib
 from pcsx.cib.properties.attributes import property_of
 from pcsx.client import Client
 from pcsx.errors import PcsxError

@@ -6,7 +6,7 @@ import shutil
 
 import pytest
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.client import Client
 from pcsx.errors import Severity
 from pcsx.protocol import GetCib

@@ -19,11 +19,11 @@ from typing import Any, Final
 
 from lxml import etree
 
-from pcsx.agents import Host
+from pcsx.agents.invoke import Host
 from pcsx.agents.types import Exit, Invocation
-from pcsx.cib import Cib
 from pcsx.cib.changes.patch import diff
 from pcsx.cib.changes.replica import Replica
+from pcsx.cib.document import Cib
 from pcsx.cib.new_cluster import first_document
 from pcsx.common.fencing_hardware import FencingHardware
 from pcsx.common.group_wire import pack_reply, read_reply
@@ -50,7 +50,7 @@ from pcsx.readiness.reports import empty_report
 from pcsx.readiness.start_checks import RoundResult
 from pcsx.ring.config import Address, RingConfig, RingNode
 from pcsx.ring.feature_levels import FEATURES, Range
-from pcsx.ring.port import Note, Persist, Snapshot
+from pcsx.ring.port import FromHeart, Note, Persist, SendFrame, Snapshot
 from pcsx.ring.transport import heart_port, packets
 from pcsx.ring.transport.direct import DirectPath
 from pcsx.ring.transport.first_trust import public_of
@@ -604,7 +604,7 @@ class Cluster(Provisioning):
 
     def _perform(self, machine: Machine, effects: list[out.Effect]) -> None:
         frames: list[ToHeart] = []
-        for frame in [each.frame for each in effects if isinstance(each, out.SendToHeart)]:
+        for frame in [each.frame for each in effects if isinstance(each, SendFrame)]:
             is_direct = frame.__class__ is Transmit and frame.direct
             frames += self._send_direct(machine, frame) if is_direct else (frame,)
         if frames:
@@ -612,7 +612,7 @@ class Cluster(Provisioning):
                 machine, 0, self._step_heart, heart_port.FromBrain(tuple(frames)), "heart"
             )
         for effect in effects:
-            if effect.__class__ is not out.SendToHeart:
+            if effect.__class__ is not SendFrame:
                 self._perform_one(machine, effect)
         self._schedule_tick(machine, "node")
         self.judge.after(machine)
@@ -808,13 +808,11 @@ class Cluster(Provisioning):
                 case heart_port.ReportToBrain(DirectSessions() as frame):
                     self._schedule_call(machine, 0, partial(machine.direct.use, frame))
                 case heart_port.ReportToBrain(HeartStats() as frame) if machine.host:
-                    self._schedule_event(
-                        machine, 0, self._step_node, events.HeartSays(with_errors(frame))
-                    )
+                    self._schedule_event(machine, 0, self._step_node, FromHeart(with_errors(frame)))
                 case heart_port.ReportToBrain(frame):
                     if self.judge.removals:
                         self.judge.reported(machine, frame)
-                    self._schedule_event(machine, 0, self._step_node, events.HeartSays(frame))
+                    self._schedule_event(machine, 0, self._step_node, FromHeart(frame))
         self._schedule_tick(machine, "heart")
 
     def awaits_configuration(self, machine: Machine) -> bool:
@@ -947,7 +945,7 @@ class Cluster(Provisioning):
     def _receive_direct(self, machine: Machine, event: heart_port.Datagram) -> None:
         message = machine.direct.receive(event.link, event.data, self.now_ms)
         if message is not None:
-            self._step_node(machine, events.HeartSays(message))
+            self._step_node(machine, FromHeart(message))
 
     def _receive_corrupted(self, machine: Machine, event: heart_port.Datagram) -> None:
         """Give the heart a packet that was corrupted in transit. It must have no effect.
@@ -959,7 +957,7 @@ class Cluster(Provisioning):
         self.judge.forged(machine, effects)
         for effect in effects:
             if isinstance(effect, heart_port.ReportToBrain):
-                self._schedule_event(machine, 0, self._step_node, events.HeartSays(effect.frame))
+                self._schedule_event(machine, 0, self._step_node, FromHeart(effect.frame))
 
     def _persist(self, machine: Machine, order: Persist) -> None:
         self.judge.asked(machine, order)

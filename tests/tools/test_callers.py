@@ -9,7 +9,7 @@ from dataclasses import replace
 import pytest
 from lxml import etree
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.cib.state.transient import Update
 from pcsx.protocol import Fence, TicketSet, Tool
 from pcsx.tools.local.files import facts_of

@@ -7,7 +7,7 @@ from typing import Any
 
 from lxml import etree
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.cib.state.status import SET
 from pcsx.cib.state.transient import PRIVATE
 from pcsx.tools.port import NodeFacts, Running, ToolFacts

@@ -9,9 +9,9 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping
 
-from pcsx.agents import Exit
-from pcsx.cib import Cib
+from pcsx.agents.types import Exit
 from pcsx.cib.alerting.alerts import AlertRecipient, alert_recipients
+from pcsx.cib.document import Cib
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.events import ChildExited
 from pcsx.daemon.executor import alerts

@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from pcsx.cib import Cib
 from pcsx.cib.changes.replica import Change, propose
+from pcsx.cib.document import Cib
 from pcsx.cib.nodes.members import members_of
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.ports.proposals import Proposals

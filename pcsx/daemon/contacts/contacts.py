@@ -19,7 +19,7 @@ from typing import Any, Final
 
 from pcsx.daemon import events
 from pcsx.daemon.contacts.move_check import explain_move_refusal
-from pcsx.daemon.effects import Effect, SendToHeart
+from pcsx.daemon.effects import Effect
 from pcsx.daemon.joining.announcements import Announcer
 from pcsx.daemon.joining.key_recovery import (
     KeyRecovery,
@@ -58,7 +58,15 @@ from pcsx.ring.admission_proofs import chain_for
 from pcsx.ring.config import WITNESS, Address, RingConfig, RingNode
 from pcsx.ring.config_changes import with_addresses
 from pcsx.ring.exposed_keys import unexposed
-from pcsx.ring.port import DoubtIdentity, FetchSnapshot, MarkDiverged, Note, Priority, ToWitness
+from pcsx.ring.port import (
+    DoubtIdentity,
+    FetchSnapshot,
+    MarkDiverged,
+    Note,
+    Priority,
+    SendFrame,
+    ToWitness,
+)
 from pcsx.ring.transport.first_trust import Token
 from pcsx.ring.transport.frames import AskStats, Boot, Reach
 from pcsx.values import Now, earlier
@@ -301,7 +309,7 @@ class Contacts:
             member.stats_waits.append(
                 lambda stats, _last: self._test_addresses_if_needed(member, stats)
             )
-            return [SendToHeart(AskStats())]
+            return [SendFrame(AskStats())]
 
         if not member.ring.new_addresses or not member.cluster_state.quorum.quorate:
             return []

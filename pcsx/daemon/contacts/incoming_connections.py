@@ -19,7 +19,7 @@ from functools import partial
 from typing import Any
 
 from pcsx.daemon.contacts.contacts import AskNode, Contacts
-from pcsx.daemon.effects import DiscardClusterState, Effect, SendToHeart
+from pcsx.daemon.effects import DiscardClusterState, Effect
 from pcsx.daemon.events import ChildExited, StreamOpened
 from pcsx.daemon.joining import announcements, original
 from pcsx.daemon.joining.acceptor import ConnectionAcceptor
@@ -62,7 +62,7 @@ from pcsx.protocol import NodeAdmit
 from pcsx.ring.admission_proofs import verify_chain
 from pcsx.ring.cipher_suites import CipherSuite
 from pcsx.ring.config import Address
-from pcsx.ring.port import Note, Priority, Snapshot
+from pcsx.ring.port import Note, Priority, SendFrame, Snapshot
 from pcsx.ring.transport.first_trust import public_of, vouched
 from pcsx.ring.transport.frames import AskStats
 from pcsx.text.json_input import natural
@@ -348,7 +348,7 @@ class IncomingConnections:
             return self._send(stream, report)
 
         member.stats_waits.append(send)
-        return [SendToHeart(AskStats())]
+        return [SendFrame(AskStats())]
 
     def _answer_clone(self, caller: PeerRequest, now: Now) -> list[Effect]:
         """Tell a clone, which has this node's key, that this is the original; log a warning."""

@@ -11,7 +11,7 @@ from collections.abc import Collection
 
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.ring.config import WITNESS
-from pcsx.ring.log import Log
+from pcsx.ring.log.raft import Log
 from pcsx.ring.transport.frames import Reach, ReachReason
 
 

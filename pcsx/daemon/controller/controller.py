@@ -56,10 +56,10 @@ from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.node_states import PENDING
 from pcsx.daemon.state.records import ActionOrder, OpRecord
 from pcsx.daemon.state.takeover_wait import Takeover
-from pcsx.pe import ActionKind, GraphAction, Transition
 from pcsx.pe.explain.brief import needs_next_plan
 from pcsx.pe.output import transition_lines
 from pcsx.pe.probing.unknown import with_safe_orders
+from pcsx.pe.transition import ActionKind, GraphAction, Transition
 from pcsx.pe.transitions.run import busy_with
 from pcsx.ring.port import Note, Priority
 from pcsx.services.catalog import GUEST_AGENTS, SUCCESSORS

@@ -15,8 +15,8 @@ from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.failure_fencings import FencingCause
 from pcsx.daemon.state.node_states import PENDING, NodeStatusTable, failed
 from pcsx.daemon.state.records import OpRecord
-from pcsx.pe import Transition
 from pcsx.pe.reasons import Why
+from pcsx.pe.transition import Transition
 from pcsx.values import Now
 
 

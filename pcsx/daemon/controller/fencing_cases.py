@@ -32,7 +32,7 @@ from pcsx.daemon.state.ledger import FenceClosed, FenceIntent, Fencing
 from pcsx.daemon.state.messages import CEDED, AttributesChanged, FenceOrder, FenceResult
 from pcsx.daemon.state.sbd_readers import SbdReaders
 from pcsx.daemon.state.takeover_wait import watchdog_deadline_ms
-from pcsx.pe import GraphAction
+from pcsx.pe.transition import GraphAction
 from pcsx.pe.transitions.run import ActionConfirmed, Fail, Postpone, TransitionRun
 from pcsx.ring.port import Note, ViewId
 from pcsx.ring.quorum import longest_keep_ms

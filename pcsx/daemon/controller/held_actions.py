@@ -22,8 +22,8 @@ from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.messages import AttributesChanged, Orders
 from pcsx.daemon.state.ownership import Claim
 from pcsx.daemon.state.records import OrderId
-from pcsx.pe import GraphAction
 from pcsx.pe.probing.reprobe_scopes import PURPOSE, RECONNECTS, REPROBE
+from pcsx.pe.transition import GraphAction
 from pcsx.ring.port import Note, Priority
 from pcsx.status.holds import describe_hold
 from pcsx.status.model import HeldResource

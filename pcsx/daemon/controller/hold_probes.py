@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 from pcsx.daemon.controller.claim_evidence import ClaimEvidence
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.ownership import Claim
-from pcsx.pe import GraphAction
+from pcsx.pe.transition import GraphAction
 
 _RESOURCE_META: Final = ("clone", "globally_unique", "master_", "promoted_", "container", "notify")
 """The prefixes of the meta attributes that describe a resource, and not one of its operations."""

@@ -16,7 +16,7 @@ from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.messages import Orders
 from pcsx.daemon.state.open_orders import OpenOrder
 from pcsx.daemon.state.records import OrderId
-from pcsx.pe import ActionKind, GraphAction
+from pcsx.pe.transition import ActionKind, GraphAction
 from pcsx.ring.transport.frames import ReachReason
 from pcsx.values import Now
 

@@ -30,7 +30,7 @@ from pcsx.daemon.ports.controller import (
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.ownership import Claim, ClaimKey, OwnershipRecord, role_of
 from pcsx.daemon.state.records import OrderId
-from pcsx.pe import ActionKind, GraphAction
+from pcsx.pe.transition import ActionKind, GraphAction
 from pcsx.values import Now, earlier
 
 COMMIT_WAIT_MS: Final = 2000

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final, NamedTuple
 
-from pcsx.pe import GraphAction
+from pcsx.pe.transition import GraphAction
 from pcsx.status.dc_waits import operation_wait
 from pcsx.status.model import DcWait
 

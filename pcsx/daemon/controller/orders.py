@@ -8,8 +8,7 @@ from typing import Final
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.messages import AttributesChanged, CleanupRequested
 from pcsx.daemon.state.records import ActionOrder
-from pcsx.pe import GraphAction
-from pcsx.pe.transition import CLEARED_TASK, IS_RETRY
+from pcsx.pe.transition import CLEARED_TASK, IS_RETRY, GraphAction
 from pcsx.ring.config import RingNode
 
 _FATAL_RESULTS: Final = range(2, 7)

@@ -16,7 +16,7 @@ from typing import Final
 from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import WriteDecision
 from pcsx.daemon.events import Planned
-from pcsx.pe import ActionKind
+from pcsx.pe.transition import ActionKind
 
 KEPT_MAX: Final = 100
 KEPT_BYTES_MAX: Final = 16 << 20

@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import Final
 
 from pcsx.daemon.state.cluster_state import ClusterState
-from pcsx.pe import Transition
+from pcsx.pe.transition import Transition
 from pcsx.values import TIMER_MS_MAX, Now, earlier
 
 PLAN_GAP_MS: Final = 50

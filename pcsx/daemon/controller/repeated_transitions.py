@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections import deque
 from typing import Final
 
-from pcsx.pe import Transition
+from pcsx.pe.transition import Transition
 from pcsx.values import Now
 
 WITHIN_MS: Final = 10_000

@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import replace
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.cib.nodes.remote import NodeKind
 from pcsx.cib.properties.cluster_options import cluster_options
 from pcsx.cib.resources.left_alone import left_alone, nodes_left_alone
@@ -21,8 +21,8 @@ from pcsx.daemon.ports.controller import MulticastOrder
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.messages import AttributesChanged
 from pcsx.daemon.state.node_states import NodeStatusTable
-from pcsx.pe import Transition
 from pcsx.pe.probing import reprobe_scopes as scopes
+from pcsx.pe.transition import Transition
 from pcsx.values import Now, parse_bool
 
 

@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from pcsx.agents import plain
+from pcsx.agents.outcome import plain
 from pcsx.cib.state.status import WAITS_FOR_STORAGE
 from pcsx.daemon.controller.admissions import Admissions
 from pcsx.daemon.controller.fencing_cases import FencingActions, FencingStep
@@ -34,8 +34,7 @@ from pcsx.daemon.ports.controller import (
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.messages import CleanupRequested, Orders
 from pcsx.daemon.state.records import ActionOrder, OpRecord, OrderId
-from pcsx.pe import GraphAction, Transition
-from pcsx.pe.transition import Busy
+from pcsx.pe.transition import Busy, GraphAction, Transition
 from pcsx.pe.transitions.run import (
     Abort,
     ActionConfirmed,

@@ -7,15 +7,14 @@ from __future__ import annotations
 
 from typing import Final
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.cib.state.transient import PRIVATE
 from pcsx.daemon.ports.controller import MulticastOrder
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.messages import AttributesChanged
-from pcsx.pe import Transition
 from pcsx.pe.actions.removals import REMOVAL_STUCK
 from pcsx.pe.output.status_reading import SCHEDULER_CRASHED
-from pcsx.pe.transition import IN_A_LOOP, NEVER_RUNS
+from pcsx.pe.transition import IN_A_LOOP, NEVER_RUNS, Transition
 from pcsx.ring.port import Note, Priority
 
 HANG_MS: Final = 10_000

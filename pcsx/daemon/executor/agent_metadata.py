@@ -9,16 +9,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from pcsx.agents import (
-    AgentDescription,
-    AgentName,
-    Exit,
-    Host,
-    Outcome,
-    metadata_invocation,
-    outcome_of,
-    parse_metadata,
-)
+from pcsx.agents.invoke import Host, metadata_invocation
+from pcsx.agents.metadata import AgentDescription, parse_metadata
+from pcsx.agents.names import AgentName
+from pcsx.agents.outcome import outcome_of
+from pcsx.agents.types import Exit, Outcome
 from pcsx.daemon.effects import Spawn
 from pcsx.daemon.events import ChildExited
 from pcsx.errors import Refused

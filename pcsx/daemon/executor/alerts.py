@@ -15,9 +15,10 @@ from collections.abc import Iterator, Mapping
 from datetime import datetime
 from typing import Final
 
-from pcsx.agents import Exit, Host, Invocation, OperationStatus, last_words
 from pcsx.agents.bundled import ALERT_AGENT
-from pcsx.agents.invoke import base_environment, hidden_values
+from pcsx.agents.invoke import Host, base_environment, hidden_values
+from pcsx.agents.outcome import last_words
+from pcsx.agents.types import Exit, Invocation, OperationStatus
 from pcsx.cib.alerting.alerts import AlertRecipient
 from pcsx.cib.alerting.bundled_alerts import PREFIX
 from pcsx.common.lean import dataclass

@@ -25,19 +25,15 @@ from dataclasses import field, replace
 from itertools import chain
 from typing import Final
 
-from pcsx.agents import (
-    AgentDescription,
+from pcsx.agents.invoke import (
     Call,
-    Exit,
     Host,
-    OperationStatus,
-    Outcome,
-    StartRecord,
     fence_invocation,
     invocation_of,
-    outcome_of,
+    recorded_operation,
+    unit_of_resource,
 )
-from pcsx.agents.invoke import recorded_operation, unit_of_resource
+from pcsx.agents.metadata import AgentDescription
 from pcsx.agents.outcome import (
     DEGRADED,
     DEGRADED_PROMOTED,
@@ -49,9 +45,10 @@ from pcsx.agents.outcome import (
     RUNNING_PROMOTED,
     UNKNOWN,
     last_words,
+    outcome_of,
     plain,
 )
-from pcsx.agents.types import Invocation
+from pcsx.agents.types import Exit, Invocation, OperationStatus, Outcome, StartRecord
 from pcsx.cib.nodes.fencing import WATCHDOG_AGENT
 from pcsx.cib.resources.agents import ALL, is_successor
 from pcsx.common.lean import dataclass

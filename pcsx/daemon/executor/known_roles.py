@@ -9,8 +9,8 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
-from pcsx.agents import OperationStatus, Outcome
 from pcsx.agents.outcome import FAILED_PROMOTED, NOT_RUNNING, OK, RUNNING_PROMOTED, plain
+from pcsx.agents.types import OperationStatus, Outcome
 from pcsx.daemon.state.records import ActionOrder
 from pcsx.text.released_texts import ExitFact, exit_reason
 

@@ -20,8 +20,8 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Final
 
-from pcsx.agents import OperationStatus, Outcome
-from pcsx.cib import Cib
+from pcsx.agents.types import OperationStatus, Outcome
+from pcsx.cib.document import Cib
 from pcsx.cib.nodes.remote import CONNECTION
 from pcsx.cib.resources.left_alone import instances_of, left_alone, nodes_left_alone
 from pcsx.cib.state.start_failures import START_FAILURES

@@ -11,8 +11,8 @@ from collections import deque
 from dataclasses import field
 from typing import Final
 
-from pcsx.agents import Exit, OperationStatus, Outcome
 from pcsx.agents.outcome import NOT_RUNNING, OK, RUNNING_PROMOTED, plain
+from pcsx.agents.types import Exit, OperationStatus, Outcome
 from pcsx.common.history_model import OperationOutput, OperationTimes
 from pcsx.common.lean import dataclass
 from pcsx.daemon.state.records import ActionOrder, OpRecord

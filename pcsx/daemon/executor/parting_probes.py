@@ -12,7 +12,7 @@ from dataclasses import replace
 from typing import Final
 
 from pcsx.agents.outcome import OK, RUNNING_PROMOTED, plain
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.daemon.executor import reprobes
 from pcsx.daemon.executor.local_node import LocalEffect, LocalNode
 from pcsx.daemon.executor.port import ExecuteOrder

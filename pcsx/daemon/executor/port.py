@@ -5,7 +5,7 @@ An *order* is the DC's request to run one operation on a resource.
 
 from __future__ import annotations
 
-from pcsx.agents import Exit, Outcome
+from pcsx.agents.types import Exit, Outcome
 from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import ForgetStart, Kill, Spawn
 from pcsx.daemon.events import ChildExited, UnitChanged

@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from pcsx.agents import OperationStatus, Outcome
 from pcsx.agents.outcome import ARGS, CONFIGURED, INSTALLED, PERM
+from pcsx.agents.types import OperationStatus, Outcome
 from pcsx.daemon.state.records import ActionOrder
 
 _REJECTIONS: Final = (ARGS, PERM, INSTALLED, CONFIGURED)

@@ -8,7 +8,6 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
-from pcsx.agents import OperationStatus
 from pcsx.agents.outcome import (
     DEGRADED,
     DEGRADED_PROMOTED,
@@ -18,6 +17,7 @@ from pcsx.agents.outcome import (
     OK,
     RUNNING_PROMOTED,
 )
+from pcsx.agents.types import OperationStatus
 from pcsx.daemon.state.records import OpRecord
 from pcsx.tools.port import Running
 

@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Final
 
-from pcsx.agents import Outcome
 from pcsx.agents.outcome import GENERIC, OK
+from pcsx.agents.types import Outcome
 from pcsx.daemon.state.records import ActionOrder
 
 BLOCKED_MIN_MS: Final = 1000

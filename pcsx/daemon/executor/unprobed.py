@@ -10,10 +10,9 @@ from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
 from typing import Final
 
-from pcsx.agents import OperationStatus, Outcome
 from pcsx.agents.outcome import UNKNOWN
-from pcsx.agents.types import StartRecord
-from pcsx.cib import Cib
+from pcsx.agents.types import OperationStatus, Outcome, StartRecord
+from pcsx.cib.document import Cib
 from pcsx.cib.edit.read import agent_of, every_parameter
 from pcsx.cib.edit.tree import Element
 from pcsx.cib.properties.cluster_options import cluster_options

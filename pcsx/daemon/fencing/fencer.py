@@ -29,13 +29,9 @@ from collections.abc import Callable, Iterator
 from dataclasses import field, replace
 from typing import Final
 
-from pcsx.agents import (
-    Exit,
-    Host,
-    Invocation,
-    Outcome,
-    outcome_of,
-)
+from pcsx.agents.invoke import Host
+from pcsx.agents.outcome import outcome_of
+from pcsx.agents.types import Exit, Invocation, Outcome
 from pcsx.cib.nodes.fence_delays import delay_max_ms
 from pcsx.cib.nodes.fencing import Device
 from pcsx.common.lean import dataclass

@@ -15,10 +15,11 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import replace
 from typing import Final, NamedTuple
 
-from pcsx.agents import AgentDescription, Exit, Host, Invocation, Outcome, fence_invocation
 from pcsx.agents.bundled import FENCE_AGENTS
+from pcsx.agents.invoke import Host, fence_invocation
+from pcsx.agents.metadata import AgentDescription
 from pcsx.agents.outcome import INSTALLED
-from pcsx.agents.types import OperationStatus
+from pcsx.agents.types import Exit, Invocation, OperationStatus, Outcome
 from pcsx.cib.evaluate import duration_ms_of
 from pcsx.cib.nodes.fence_reach import configured_host_check, host_map, is_configured_for
 from pcsx.cib.nodes.fencing import Device, Devices

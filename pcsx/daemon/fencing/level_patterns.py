@@ -11,7 +11,7 @@ from functools import partial
 from itertools import product
 from typing import Final
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.cib.nodes.fencing import pattern_matches
 from pcsx.cib.validation.pattern_checks import level_patterns
 from pcsx.daemon.effects import Effect, Search

@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
 from functools import partial
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.cib.nodes.fencing import devices_of
 from pcsx.daemon.effects import Effect, Kill, LoadAgent, Spawn
 from pcsx.daemon.fencing.case_json import fencing_of

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.cib.nodes.fencing import priorities_of
 from pcsx.cib.properties.cluster_options import cluster_options
 from pcsx.common.lean import dataclass

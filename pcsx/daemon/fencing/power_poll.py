@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from pcsx.agents import Exit
+from pcsx.agents.types import Exit
 from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import Kill, Spawn
 from pcsx.daemon.fencing.known_devices import KnownDevices

@@ -27,7 +27,9 @@ from dataclasses import replace
 from enum import Enum
 from typing import Final
 
-from pcsx.agents import AgentDescription, Exit, Invocation, outcome_of
+from pcsx.agents.metadata import AgentDescription
+from pcsx.agents.outcome import outcome_of
+from pcsx.agents.types import Exit, Invocation
 from pcsx.cib.nodes.fencing import Device
 from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import Kill, Spawn

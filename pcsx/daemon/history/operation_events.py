@@ -5,9 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
-from pcsx.agents import plain
-from pcsx.agents.outcome import OK, RUNNING_PROMOTED
-from pcsx.cib import Cib
+from pcsx.agents.outcome import OK, RUNNING_PROMOTED, plain
+from pcsx.cib.document import Cib
 from pcsx.cib.resources.health_checks import CHECKER
 from pcsx.common.history_model import EventKind, EventTask
 from pcsx.daemon.history.false_starts import has_worked

@@ -28,9 +28,9 @@ from itertools import count
 from pathlib import Path
 from typing import Final
 
-from pcsx.agents import Exit, bundled
+from pcsx.agents import bundled
 from pcsx.agents.programs import OCF_AGENTS
-from pcsx.agents.types import Invocation
+from pcsx.agents.types import Exit, Invocation
 from pcsx.daemon.events import Caller, Requested
 from pcsx.daemon.io.container_calls import ContainerCalls, open_pipe
 from pcsx.daemon.io.threads import in_a_thread

@@ -19,14 +19,14 @@ import time
 from collections.abc import Callable
 from typing import Any, Final
 
-from pcsx.cib import Cib
 from pcsx.cib.changes.planning_updates import UpdateWriter
+from pcsx.cib.document import Cib
 from pcsx.cib.state.status import Situation
 from pcsx.daemon.controller.scheduler_faults import HANG_MS
 from pcsx.daemon.effects import ComputeStatus, PlanTransition, PrepareLoss, TryPlan
 from pcsx.daemon.events import Planned, PlanTried, StatusComputed
 from pcsx.daemon.io.worker import HEADER, Frame, WorkerProcess
-from pcsx.pe import Transition
+from pcsx.pe.transition import Transition
 
 IDLE_S: Final = 5.0
 """The worker is told that the cluster is idle this long after the last plan."""

@@ -19,20 +19,12 @@ from dataclasses import replace
 from functools import cache, partial
 from typing import Final
 
-from pcsx.agents import (
-    AgentDescription,
-    AgentName,
-    Call,
-    Host,
-    Invocation,
-    Outcome,
-    invocation_of,
-    metadata_invocation,
-    parse_metadata,
-)
-from pcsx.agents.invoke import hidden_values
+from pcsx.agents.invoke import Call, Host, hidden_values, invocation_of, metadata_invocation
 from pcsx.agents.locales import untranslated
+from pcsx.agents.metadata import AgentDescription, parse_metadata
+from pcsx.agents.names import AgentName
 from pcsx.agents.outcome import INSTALLED
+from pcsx.agents.types import Invocation, Outcome
 from pcsx.common.checksums import fast_checksum_of
 from pcsx.daemon.io.children import with_secrets
 from pcsx.daemon.io.config_digests import ConfigReader

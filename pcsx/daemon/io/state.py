@@ -23,7 +23,7 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Final
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.daemon.effects import StoreNewCluster, WriteDecision, WriteIdentity
 from pcsx.daemon.events import BootRecord
 from pcsx.daemon.io import disk, hardware

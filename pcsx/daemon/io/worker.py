@@ -28,18 +28,18 @@ from datetime import datetime
 from enum import IntEnum
 from typing import Final, NamedTuple, NoReturn
 
-from pcsx.cib import Cib
 from pcsx.cib.changes.compression import CibCompressor
 from pcsx.cib.changes.planning_updates import CibMirror, NodeChanged
+from pcsx.cib.document import Cib
 from pcsx.cib.resources.excerpts import Sections
 from pcsx.daemon.controller.past_decisions import packed
 from pcsx.daemon.io.loss_planning import LossPlanning, PlanResult
 from pcsx.daemon.state.crash_records import Crash
-from pcsx.pe import Transition
 from pcsx.pe.explain.brief import brief
 from pcsx.pe.incremental.loss_plans import LossPlans
 from pcsx.pe.incremental.replan import Replanner
 from pcsx.pe.simulation.trial import try_plan
+from pcsx.pe.transition import Transition
 from pcsx.status.model import DaemonFacts, StateReply
 from pcsx.system.realtime import die_with_parent
 

@@ -59,7 +59,7 @@ from pcsx.daemon.remote.node_side.remote_node import RemoteNode
 from pcsx.daemon.settings import Settings
 from pcsx.errors import Failed, PcsxError
 from pcsx.ring import port
-from pcsx.ring.port import Note, Persist, Priority
+from pcsx.ring.port import FromHeart, Note, Persist, Priority, SendFrame
 from pcsx.ring.transport.frames import (
     DirectSessions,
     HeartStats,
@@ -463,7 +463,7 @@ class World:
                 self._listener.write(effect.client, effect.data)
             elif effect.__class__ is out.Reply:
                 self._reply(effect)
-            elif effect.__class__ is out.SendToHeart:
+            elif effect.__class__ is SendFrame:
                 frame = effect.frame
                 if frame.__class__ is Transmit and frame.direct:
                     for indirect_frame in self._direct.send(frame.nodes, frame.payload):
@@ -620,7 +620,7 @@ class World:
             loop.remove_writer(self._heart.fileno())
 
     def _on_direct_messages(self, messages: list[PeerMessage]) -> None:
-        self._queue += map(events.HeartSays, messages)
+        self._queue += map(FromHeart, messages)
         self._turn()
 
     def _receive_from_heart(self) -> None:
@@ -628,9 +628,9 @@ class World:
             if frame.__class__ is DirectSessions:
                 self._direct.use(frame, self._heart.descriptors.popleft())
             elif frame.__class__ is HeartStats:
-                self._queue.append(events.HeartSays(self._direct.path.add_stats(frame)))
+                self._queue.append(FromHeart(self._direct.path.add_stats(frame)))
             else:
-                self._queue.append(events.HeartSays(frame))  # type: ignore[arg-type]
+                self._queue.append(FromHeart(frame))  # type: ignore[arg-type]
         if self._heart.closed:
             log("world", "the heart process has exited", Priority.ERROR)
             self._exit_status = HEART_GONE

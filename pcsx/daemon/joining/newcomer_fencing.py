@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.cib.nodes.fence_reach import covering
 from pcsx.cib.nodes.fencing import devices_of
 from pcsx.cib.properties.cluster_options import cluster_options

@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping
 from hashlib import sha256
 
 from pcsx.daemon import events
-from pcsx.daemon.effects import Effect, SendToHeart, UseIdentity, WriteIdentity, WriteKeys
+from pcsx.daemon.effects import Effect, UseIdentity, WriteIdentity, WriteKeys
 from pcsx.daemon.keys import cluster_key, node_key
 from pcsx.daemon.keys.cluster_key import Rotation
 from pcsx.daemon.keys.node_key import Rekeying
@@ -29,6 +29,7 @@ from pcsx.daemon.state.tokens import KeyActive, KeyPrepared, KeyRetired
 from pcsx.ring import port
 from pcsx.ring.config import RingConfig
 from pcsx.ring.exposed_keys import is_exposed
+from pcsx.ring.port import SendFrame
 from pcsx.ring.ring import Ring
 from pcsx.ring.transport.curves import is_valid_key
 from pcsx.values import Now, earlier
@@ -216,7 +217,7 @@ class Keys(MemberPart):
                         port.Note("keys", f"the number of accepted cluster keys is now {len(keys)}")
                     )
                     effects += [
-                        SendToHeart(ring_effect.frame)
+                        SendFrame(ring_effect.frame)
                         for ring_effect in self._ring.use_keys(keys)
                         if isinstance(ring_effect, port.SendFrame)
                     ]
@@ -255,7 +256,7 @@ class Keys(MemberPart):
                 case node_key.AcceptIdentities(identities):
                     effects.append(UseIdentity(identities[0]))
                     effects += [
-                        SendToHeart(ring_effect.frame)
+                        SendFrame(ring_effect.frame)
                         for ring_effect in self._ring.use_identities(identities)
                         if isinstance(ring_effect, port.SendFrame)
                     ]

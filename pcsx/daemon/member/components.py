@@ -15,8 +15,9 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Any
 
-from pcsx.agents import AgentDescription, Host
-from pcsx.cib import Cib
+from pcsx.agents.invoke import Host
+from pcsx.agents.metadata import AgentDescription
+from pcsx.cib.document import Cib
 from pcsx.cib.resources.agents import agents_of, traced_of
 from pcsx.cib.state.transient import PRIVATE
 from pcsx.daemon.alerts.alert_delivery import AlertDelivery

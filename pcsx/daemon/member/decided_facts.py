@@ -15,8 +15,8 @@ from collections.abc import Callable, Mapping
 from datetime import datetime
 from typing import Final
 
-from pcsx.cib import Cib
 from pcsx.cib.changes.replica import Change
+from pcsx.cib.document import Cib
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.member.state_writer import StateWriter
 from pcsx.daemon.ports import controller as dc

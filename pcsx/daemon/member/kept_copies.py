@@ -9,7 +9,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
 
-from pcsx.agents import Call, Invocation, invocation_of
+from pcsx.agents.invoke import Call, invocation_of
+from pcsx.agents.types import Invocation
 from pcsx.cib.resources.agents import virtual_ip_in
 from pcsx.daemon.effects import Effect, Spawn
 from pcsx.daemon.executor.local_node import LocalNode

@@ -21,7 +21,8 @@ from functools import partial
 from random import Random
 from typing import Final
 
-from pcsx.agents import AgentDescription, Host
+from pcsx.agents.invoke import Host
+from pcsx.agents.metadata import AgentDescription
 from pcsx.daemon import events
 from pcsx.daemon.controller.past_decisions import Decisions
 from pcsx.daemon.effects import (
@@ -30,7 +31,6 @@ from pcsx.daemon.effects import (
     LeftRing,
     NotifyServiceManager,
     PlanTransition,
-    SendToHeart,
     Spawn,
     WriteDecision,
 )
@@ -62,12 +62,13 @@ from pcsx.ring import port
 from pcsx.ring.config import RingConfig
 from pcsx.ring.feature_levels import FEATURES, Range
 from pcsx.ring.log.reconfiguration import without_leaver
+from pcsx.ring.port import FromHeart, SendFrame
 from pcsx.ring.quorum import Voters
 from pcsx.ring.ring import Ring
 from pcsx.ring.transport.frames import Armed, Boot, Doubt, HeartStats, Unconfigure
 from pcsx.values import Now, Tick, earlier
 
-_RING_EVENTS: Final = frozenset((events.HeartSays, events.RingStepped, events.DiskPersisted))
+_RING_EVENTS: Final = frozenset((FromHeart, events.RingStepped, events.DiskPersisted))
 _ORDERED: Final = (port.Deliver, port.Transitional, port.Regular)
 """Messages and changes of the view, which all nodes must handle in the same order."""
 
@@ -148,7 +149,7 @@ class Member(MemberComponents):
     def begin(self, now: Now) -> list[Effect]:
         """Configure the heart and start the ring's machine."""
         self.shutdown.began_ms = now.ms
-        effects: list[Effect] = [SendToHeart(self.ring.heart_config(self.cluster_state.config))]
+        effects: list[Effect] = [SendFrame(self.ring.heart_config(self.cluster_state.config))]
         effects += self.keys.configured(now)
         effects += [*self.timed_undo.sync_deadlines(now), *self._want_metadata(now)]
         effects += self._abandoned_restarts.schedule_check(now)
@@ -206,13 +207,13 @@ class Member(MemberComponents):
         match event:
             case events.RingStepped(pending):
                 return [*self._apply_ring_effects(pending, now), *self.idle_waiters.serve(now)]
-            case events.HeartSays(Doubt(silent_until_ms=until_ms)):
+            case FromHeart(Doubt(silent_until_ms=until_ms)):
                 self.fences.pair.record_stall(until_ms)
                 return []
-            case events.HeartSays(Armed() as report):
+            case FromHeart(Armed() as report):
                 self.watchdog.policy.on_armed(report)
                 return self.watchdog.update(now)
-            case events.HeartSays(HeartStats(text=text)):
+            case FromHeart(HeartStats(text=text)):
                 stats = json.loads(text)
                 return [
                     *self.local_faults.check_links(stats.get("peers", {}), now),
@@ -228,7 +229,7 @@ class Member(MemberComponents):
             case events.CarrierChanged(connected):
                 self.isolation.record_carriers(connected)
                 return self.readiness_checks.check_soon(now)
-            case events.HeartSays():
+            case FromHeart():
                 return self.step_ring(event, now)
             case events.DiskPersisted(ticket):
                 return self.step_ring(port.Persisted(ticket), now)
@@ -375,7 +376,7 @@ class Member(MemberComponents):
                 case port.Left():
                     effects += [
                         *self.watchdog.dismiss(),
-                        SendToHeart(Unconfigure()),
+                        SendFrame(Unconfigure()),
                         LeftRing(),
                     ]
         return effects

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.cib.resources.left_alone import meta_values
 from pcsx.cib.state.start_failures import START_FAILURES
 from pcsx.daemon.effects import Effect

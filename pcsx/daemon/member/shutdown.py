@@ -21,12 +21,12 @@ from collections.abc import Mapping
 from datetime import datetime
 from typing import Final
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.cib.properties.cluster_options import QuorumPolicy, cluster_options
 from pcsx.cib.resources.health_checks import CHECKER
 from pcsx.cib.resources.left_alone import instances_of, left_alone, nodes_left_alone
 from pcsx.cib.resources.stop_time import StopRules, needed_by, stop_rules_of, with_removed
-from pcsx.daemon.effects import Effect, LeftRing, ResetMachine, SendToHeart
+from pcsx.daemon.effects import Effect, LeftRing, ResetMachine
 from pcsx.daemon.executor import executor
 from pcsx.daemon.executor.local_node import LocalNode
 from pcsx.daemon.executor.parting_probes import REPORT_MS, PartingProbes
@@ -41,6 +41,7 @@ from pcsx.daemon.state import left_running, messages
 from pcsx.daemon.state.records import ActionOrder
 from pcsx.daemon.state.takeover_wait import Takeover
 from pcsx.ring import port
+from pcsx.ring.port import SendFrame
 from pcsx.ring.quorum import keep_ms
 from pcsx.ring.ring import Ring
 from pcsx.ring.transport.frames import Unconfigure
@@ -608,20 +609,20 @@ class Shutdown(MemberPart):
                 ResetMachine(f"this node was fenced, but could not stop {' '.join(failed)}")
             )
         if self.verdict:
-            return [*effects, SendToHeart(Unconfigure()), LeftRing(self.verdict)]
+            return [*effects, SendFrame(Unconfigure()), LeftRing(self.verdict)]
 
         if self._stopping and failed:
             # No leave notice: it would report that nothing runs here, and others would start the
             # resources.
             return [
                 *effects,
-                SendToHeart(Unconfigure()),
+                SendFrame(Unconfigure()),
                 LeftRing(f"this node is still running {' '.join(failed)}"),
             ]
         if self._stopping:
             return [*effects, *self.leave(now)]
         if self._must_exit:
-            return [*effects, SendToHeart(Unconfigure()), LeftRing("quorum was lost")]
+            return [*effects, SendFrame(Unconfigure()), LeftRing("quorum was lost")]
 
         # The local DC takes care of the duplicable resources. No others start without the lease.
         if self._kept_running and not failed:

@@ -14,7 +14,7 @@ from pcsx.cib.edit.procedures import watchdog_tests
 from pcsx.cib.properties.cluster_options import QuorumPolicy
 from pcsx.common.fencing_hardware import WATCHDOG_HEALTH
 from pcsx.common.lean import dataclass
-from pcsx.daemon.effects import Effect, ResetMachine, SendToHeart
+from pcsx.daemon.effects import Effect, ResetMachine
 from pcsx.daemon.executor.local_node import LocalNode
 from pcsx.daemon.fencing.fencer import Fencer
 from pcsx.daemon.fencing.watchdog_lease import LeaseState, WatchdogLease
@@ -38,6 +38,7 @@ from pcsx.daemon.state.node_states import RUNS_PACEMAKER
 from pcsx.daemon.state.watchdog_attribute import WATCHDOG, WATCHDOG_SERIAL, WatchdogAnnounced
 from pcsx.ring import port
 from pcsx.ring.feature_levels import WATCHDOG_LEASES
+from pcsx.ring.port import SendFrame
 from pcsx.ring.quorum import Voters, keep_ms
 from pcsx.ring.ring import Ring
 from pcsx.values import Now, earlier
@@ -132,7 +133,7 @@ class WatchdogKeeper(MemberPart):
         """Disarm the watchdog, unless only a reset can stop a resource that is still running."""
         if self.lease.state is LeaseState.LOST:
             return []
-        return [SendToHeart(guard) for guard in self.policy.disarm()]
+        return [SendFrame(guard) for guard in self.policy.disarm()]
 
     def _on_fence_order(self, order: messages.FenceOrder, now: Now) -> list[Effect]:
         """Reset this machine if the DC orders that, as after a failed stop."""
@@ -199,7 +200,7 @@ class WatchdogKeeper(MemberPart):
 
         # The heart must have its deadline before a service can start.
         guards = policy.next_commands(now, quorate=is_quorate, feed_until_ms=feed_until_ms)
-        effects: list[Effect] = [SendToHeart(guard) for guard in guards]
+        effects: list[Effect] = [SendFrame(guard) for guard in guards]
         self._renew_at_ms = self._next_renewal_ms(feed_until_ms, now)
 
         if lease.is_lost != was_lost:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import Final
 
-from pcsx.agents import Host
+from pcsx.agents.invoke import Host
 from pcsx.daemon.effects import Effect, SearchLocalData
 from pcsx.daemon.events import Searched
 from pcsx.daemon.owners import EventHandler

@@ -9,14 +9,14 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final, Literal, NamedTuple
 
-from pcsx.daemon.effects import Effect, SendToHeart
+from pcsx.daemon.effects import Effect
 from pcsx.daemon.ports.own_report import OwnReport
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.readiness_reports import OWN_FAULTS, encoded
 from pcsx.readiness.link_quality import LinkQuality, is_link_down
 from pcsx.readiness.model import DiskFault, FaultyLink, OwnFaults
 from pcsx.replies import PeerStats
-from pcsx.ring.port import Note, Priority
+from pcsx.ring.port import Note, Priority, SendFrame
 from pcsx.ring.ring import Ring
 from pcsx.ring.transport.frames import AskStats
 from pcsx.values import Now
@@ -70,7 +70,7 @@ class LocalFaults:
             "witness", [_Fault("witness")] if is_witness_down else [], now
         )
         if len(state.members) > 1:
-            return [*effects, SendToHeart(AskStats())]
+            return [*effects, SendFrame(AskStats())]
         return effects + self.check_links({}, now)  # no peer is left, so clear the link faults
 
     def check_links(self, peers: Mapping[str, PeerStats], now: Now) -> list[Effect]:

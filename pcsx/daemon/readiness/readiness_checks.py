@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
 from typing import Final
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.cib.resources.required_data import list_requiring_data
 from pcsx.daemon.effects import CheckStarts, Effect
 from pcsx.daemon.events import StartsChecked

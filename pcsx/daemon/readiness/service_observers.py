@@ -13,8 +13,17 @@ from dataclasses import field, replace
 from functools import partial
 from typing import Final
 
-from pcsx.agents import Call, Exit, Invocation, OperationStatus, invocation_of, outcome_of
-from pcsx.agents.outcome import FAILED_PROMOTED, OK, RC_TEXT, RUNNING_PROMOTED, last_words, plain
+from pcsx.agents.invoke import Call, invocation_of
+from pcsx.agents.outcome import (
+    FAILED_PROMOTED,
+    OK,
+    RC_TEXT,
+    RUNNING_PROMOTED,
+    last_words,
+    outcome_of,
+    plain,
+)
+from pcsx.agents.types import Exit, Invocation, OperationStatus
 from pcsx.common.health import AgentHealth, warning
 from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import Effect, Spawn

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.cib.edit.procedures import RUNNING, turns
 from pcsx.cib.resources.health_checks import FAILS, HOLDS, RESULT_PREFIX, configured
 from pcsx.daemon.executor.local_node import LocalNode

@@ -12,7 +12,8 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
-from pcsx.agents import Call, Invocation, invocation_of
+from pcsx.agents.invoke import Call, invocation_of
+from pcsx.agents.types import Invocation
 from pcsx.cib.resources.storage_users import users_of
 from pcsx.cib.state.status import WAITS_FOR_STORAGE
 from pcsx.common.health import AgentHealth, Condition

@@ -11,8 +11,8 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
-from pcsx.agents import Host, bundled
-from pcsx.agents.invoke import base_environment
+from pcsx.agents import bundled
+from pcsx.agents.invoke import Host, base_environment
 from pcsx.agents.types import Inside, Invocation
 from pcsx.daemon.state.records import ActionOrder
 from pcsx.values import count_of

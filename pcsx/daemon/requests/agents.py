@@ -6,17 +6,11 @@ import os
 from dataclasses import replace
 from typing import Final
 
-from pcsx.agents import (
-    Call,
-    Exit,
-    fence_invocation,
-    invocation_of,
-    metadata_invocation,
-    outcome_of,
-    parse_agent,
-)
-from pcsx.agents import Outcome as AgentOutcome
-from pcsx.agents.outcome import agent_reply
+from pcsx.agents.invoke import Call, fence_invocation, invocation_of, metadata_invocation
+from pcsx.agents.names import parse_agent
+from pcsx.agents.outcome import agent_reply, outcome_of
+from pcsx.agents.types import Exit
+from pcsx.agents.types import Outcome as AgentOutcome
 from pcsx.cib.alerting.alerts import KINDS, AlertRecipient, alert_recipients
 from pcsx.daemon.alerts.incident_message import sample_message
 from pcsx.daemon.effects import Effect

@@ -9,8 +9,8 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
-from pcsx.cib import Cib
 from pcsx.cib.changes.replica import Change, ChangeCommitted, Proposal
+from pcsx.cib.document import Cib
 from pcsx.cib.security.access import uses_xpath
 from pcsx.cib.validation.acl_checks import check_permissions
 from pcsx.daemon.border import reading_input

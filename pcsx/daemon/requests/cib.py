@@ -11,9 +11,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from functools import partial
 
-from pcsx.cib import Cib, Version
 from pcsx.cib.changes.past_secrets import PastSecrets
 from pcsx.cib.changes.replica import Change, ChangeCommitted, Proposal
+from pcsx.cib.document import Cib, Version
 from pcsx.cib.security.access import is_limited, may_write_everything
 from pcsx.cib.security.change_rights import require_patch
 from pcsx.cib.security.subject import Subject

@@ -15,8 +15,8 @@ from typing import Any, Final
 
 from pcsx.agents.outcome import REASON_MAX
 from pcsx.agents.types import Invocation
-from pcsx.cib import Cib
 from pcsx.cib.changes.past_secrets import PastSecrets
+from pcsx.cib.document import Cib
 from pcsx.cib.security.access import may_write_everything, readable
 from pcsx.cib.security.secrets import withheld
 from pcsx.cib.state.history_names import histories_of

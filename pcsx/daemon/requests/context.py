@@ -13,7 +13,7 @@ import json
 from collections.abc import Callable, Mapping
 from typing import Any, TypeVar
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.cib.security.access import readable, uses_xpath
 from pcsx.cib.security.subject import Subject
 from pcsx.common.lean import dataclass

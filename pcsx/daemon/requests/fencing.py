@@ -15,7 +15,8 @@ import heapq
 from collections import deque
 from functools import partial
 
-from pcsx.agents import Exit, Invocation, outcome_of
+from pcsx.agents.outcome import outcome_of
+from pcsx.agents.types import Exit, Invocation
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.events import ChildExited
 from pcsx.daemon.fencing.case_json import history_of

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.cib.edit import nodes
 from pcsx.cib.resources.virtual_ips import require_no_virtual_ip
 from pcsx.daemon.effects import Effect

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from functools import partial
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.events import StartsChecked
 from pcsx.daemon.member.member import Member

@@ -10,7 +10,7 @@ from __future__ import annotations
 from typing import Final
 
 from pcsx import protocol as ask
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.cib.properties.attributes import members
 from pcsx.cib.security.agent_rights import AgentRights
 from pcsx.cib.security.subject import AskingNode, Subject

@@ -6,9 +6,10 @@ come from the *heart*, the process that sends and receives the cluster's packets
 
 from __future__ import annotations
 
-from pcsx.daemon.effects import Effect, SendToHeart
+from pcsx.daemon.effects import Effect
 from pcsx.daemon.requests.context import RequestContext
 from pcsx.protocol import Request, RingStats, StoreGet
+from pcsx.ring.port import SendFrame
 from pcsx.ring.transport.frames import AskStats
 from pcsx.values import Now
 
@@ -24,7 +25,7 @@ def ask(context: RequestContext, request: Request, _now: Now) -> list[Effect]:
 def stats(context: RequestContext, _request: RingStats, _now: Now) -> list[Effect]:
     """Request the statistics from the heart, and reply with them."""
     context.member.stats_waits.append(context.answer)
-    return [SendToHeart(AskStats())]
+    return [SendFrame(AskStats())]
 
 
 def store_get(context: RequestContext, request: StoreGet, _now: Now) -> list[Effect]:
@@ -40,4 +41,4 @@ def store_get(context: RequestContext, request: StoreGet, _now: Now) -> list[Eff
         return context.report(read)
     # The prefix can match keys under `stats.`, so wait for fresh values from the heart.
     context.member.stats_waits.append(lambda _stats, _last: context.report(read))
-    return [SendToHeart(AskStats())]
+    return [SendFrame(AskStats())]

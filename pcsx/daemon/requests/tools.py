@@ -15,9 +15,9 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
-from pcsx.cib import Cib
 from pcsx.cib.changes.authors import AGENT, is_agent
 from pcsx.cib.changes.patch import diff
+from pcsx.cib.document import Cib
 from pcsx.cib.security.secrets import with_secrets
 from pcsx.cib.state.status import placed
 from pcsx.cib.state.transient import PRIVATE, Update

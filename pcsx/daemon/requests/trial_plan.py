@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.daemon.effects import Effect, TryPlan
 from pcsx.daemon.events import PlanTried
 from pcsx.daemon.ports.member import NotLeading

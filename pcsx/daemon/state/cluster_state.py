@@ -23,7 +23,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import field, replace
 from typing import Final
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.cib.edit.properties import set_properties
 from pcsx.cib.nodes.fencing import devices_of
 from pcsx.cib.nodes.remote import (

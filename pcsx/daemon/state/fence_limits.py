@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import replace
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.cib.state.start_failures import CAUSED_FENCING
 from pcsx.cib.state.status import FOUND_RUNNING, KEPT_OFF, KEPT_OUT, PROBE_FAILED, NodeStateRecord
 from pcsx.daemon.state.failure_fencings import FailureFencings

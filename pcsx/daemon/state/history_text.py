@@ -5,8 +5,8 @@ from __future__ import annotations
 from datetime import UTC, datetime
 from typing import Final
 
-from pcsx.agents import OperationStatus
 from pcsx.agents.outcome import NOT_RUNNING
+from pcsx.agents.types import OperationStatus
 from pcsx.common.history_model import EventJson, EventKind, EventTask
 from pcsx.daemon.state.event_history import HistoryEvent
 from pcsx.pe.transition import REPORTED

@@ -19,10 +19,10 @@ import json
 from dataclasses import asdict, astuple, replace
 from typing import Any, Final
 
-from pcsx.cib import Cib, Version
 from pcsx.cib.changes.history import ChangeHistory, Record
 from pcsx.cib.changes.replica import Change, Replica
 from pcsx.cib.changes.replica import ReplicaSnapshot as StillReplica
+from pcsx.cib.document import Cib, Version
 from pcsx.cib.state.history_names import history_ids
 from pcsx.cib.state.tickets import TicketChange
 from pcsx.cib.validation.leader_checks import CHECKS

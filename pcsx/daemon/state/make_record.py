@@ -8,8 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from pcsx.agents import AgentDescription, OperationStatus, Outcome
+from pcsx.agents.metadata import AgentDescription
 from pcsx.agents.outcome import NOT_RUNNING, OK
+from pcsx.agents.types import OperationStatus, Outcome
 from pcsx.daemon.state.records import RELOADED, ActionOrder, OpRecord
 from pcsx.pe.digests import compared_parameters, digest_of, restart_digest_of
 from pcsx.pe.transition import MOVES

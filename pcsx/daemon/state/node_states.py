@@ -23,7 +23,6 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import field, replace
 from typing import Final
 
-from pcsx.agents import OperationStatus, Outcome, plain
 from pcsx.agents.outcome import (
     ARGS,
     DEGRADED,
@@ -33,7 +32,9 @@ from pcsx.agents.outcome import (
     OK,
     RUNNING_PROMOTED,
     UNKNOWN,
+    plain,
 )
+from pcsx.agents.types import OperationStatus, Outcome
 from pcsx.cib.state.status import NodeStateRecord, OperationRecord, ResourceHistory
 from pcsx.cib.state.transient import PRIVATE
 from pcsx.common.lean import dataclass

@@ -14,7 +14,6 @@ from collections.abc import Iterable, Iterator, Sequence
 from enum import Enum, auto
 from typing import Final
 
-from pcsx.agents import OperationStatus
 from pcsx.agents.outcome import (
     ARGS,
     FAILED_PROMOTED,
@@ -24,6 +23,7 @@ from pcsx.agents.outcome import (
     RUNNING_PROMOTED,
     plain,
 )
+from pcsx.agents.types import OperationStatus
 from pcsx.common.lean import dataclass
 from pcsx.daemon.state.records import STARTS, OpRecord
 

@@ -13,8 +13,7 @@ from collections.abc import Callable, Mapping
 from functools import lru_cache
 from typing import Final, Generic, TypeVar
 
-from pcsx.cib import Cib
-from pcsx.cib.document import by_sections
+from pcsx.cib.document import Cib, by_sections
 from pcsx.cib.state.transient import PRIVATE
 from pcsx.common.checksums import checksum_of
 from pcsx.daemon.state.cluster_state import ClusterState

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import Final, NamedTuple
 
-from pcsx.cib import Cib
 from pcsx.cib.changes.replica import Change
+from pcsx.cib.document import Cib
 from pcsx.cib.resources.removals import Removal, removal_of
 
 ENTRIES_MAX: Final = 1000

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.cib.edit.nodes import with_core_node, with_node_id, with_node_renamed, without_core_node
 from pcsx.cib.nodes.members import members_of
 

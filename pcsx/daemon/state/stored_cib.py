@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from pcsx.cib import Cib
 from pcsx.cib.changes.replica import Change
+from pcsx.cib.document import Cib
 from pcsx.daemon.state.ledger import CibChange, Ledger, decode
 from pcsx.errors import PcsxError
 from pcsx.ring.codec import Malformed

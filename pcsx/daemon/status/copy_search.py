@@ -30,7 +30,7 @@ from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.extra_copies import extra_copies_of
 from pcsx.daemon.state.messages import Declined, Orders
 from pcsx.errors import PcsxError
-from pcsx.pe import GraphAction
+from pcsx.pe.transition import GraphAction
 from pcsx.ring.port import Note, Priority
 from pcsx.services.catalog import BUNDLED_ADDRESS_AGENTS, KILLED_COPY_AGENTS
 from pcsx.status.extra_copies import search_probes

@@ -5,7 +5,3 @@ Start with `raft.py`, whose `Log` receives the events and dispatches them to `el
 These share the data in `state`. `lease` computes the leader's lease, `entries` holds the log in
 memory, `wal` is its format on disk, and `disk_faults` tracks hung and failed disks.
 """
-
-from pcsx.ring.log.raft import Log, LogStatus
-
-__all__ = ["Log", "LogStatus"]

@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 import click
 
 from pcsx.change.intent import Intent
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.cib.edit.properties import set_properties
 from pcsx.cib.pacemaker.of_pacemaker import require_status
 from pcsx.errors import Usage

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from typing import Final
 
-from pcsx.cib import SECTIONS as SECTION_ORDER
+from pcsx.cib.document import SECTIONS as SECTION_ORDER
 from pcsx.cib.editable import COMMENTS, Element
 from pcsx.cib.elements import COLLECTIVES, ELEMENTS, NAMED, REFERENCES, RESOURCES
 from pcsx.cib.properties.property_sets import key_of

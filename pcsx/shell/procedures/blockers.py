@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from pcsx.agents import OperationStatus
+from pcsx.agents.types import OperationStatus
 from pcsx.common.problems import Problem
 from pcsx.errors import Failed, unknown
 from pcsx.pe.model import WorkingSet

@@ -12,9 +12,9 @@ from collections.abc import Collection
 from functools import partial
 from typing import Final
 
-from pcsx.agents import Host, Invocation
 from pcsx.agents.bundled.facts import QUERIES, QUESTIONS, drop_probed_blocks, virsh
-from pcsx.agents.invoke import base_environment
+from pcsx.agents.invoke import Host, base_environment
+from pcsx.agents.types import Invocation
 from pcsx.errors import Failed, TimedOut
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.start_checks import TIMEOUT_MS

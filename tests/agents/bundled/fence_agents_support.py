@@ -2,12 +2,8 @@
 
 from __future__ import annotations
 
-from pcsx.agents import (
-    Exit,
-    Host,
-    Invocation,
-    fence_invocation,
-)
+from pcsx.agents.invoke import Host, fence_invocation
+from pcsx.agents.types import Exit, Invocation
 from tests.agents.bundled.warm import Warm
 
 HOST = Host(node="n1")

@@ -10,7 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from pcsx.agents import Host, bundled
+from pcsx.agents import bundled
+from pcsx.agents.invoke import Host
 from pcsx.daemon.remote.inside import build_pid_query
 
 PLACE = Path(bundled.__file__).parent

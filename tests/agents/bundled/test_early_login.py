@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from pcsx.agents import Exit, Invocation
+from pcsx.agents.types import Exit, Invocation
 from pcsx.daemon.io.children import Children
 from tests.agents.bundled.fake_bmc import FakeBmc
 from tests.agents.bundled.fence_agents_support import call

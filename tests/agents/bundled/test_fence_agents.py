@@ -13,14 +13,11 @@ from pathlib import Path
 
 import pytest
 
-from pcsx.agents import (
-    AgentName,
-    Exit,
-    Invocation,
-    metadata_invocation,
-    parse_metadata,
-)
 from pcsx.agents.bundled import FENCE_AGENTS
+from pcsx.agents.invoke import metadata_invocation
+from pcsx.agents.metadata import parse_metadata
+from pcsx.agents.names import AgentName
+from pcsx.agents.types import Exit, Invocation
 from tests.agents.bundled.fence_agents_support import HOST, Asked, call
 from tests.agents.bundled.warm import Warm
 from tests.agents.running import run

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from pcsx.agents import Host, fence_invocation
+from pcsx.agents.invoke import Host, fence_invocation
 from tests.agents.bundled.fake_bmc import FakeBmc
 from tests.agents.bundled.fence_agents_support import Asked, call
 from tests.agents.bundled.warm import Warm

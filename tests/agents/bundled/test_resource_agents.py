@@ -11,18 +11,6 @@ from pathlib import Path
 
 import pytest
 
-from pcsx.agents import (
-    AgentName,
-    Call,
-    Exit,
-    Host,
-    Invocation,
-    Outcome,
-    invocation_of,
-    metadata_invocation,
-    outcome_of,
-    parse_metadata,
-)
 from pcsx.agents.bundled import (
     CONTAINER_ENGINE,
     CONTAINER_SCRIPTS,
@@ -32,7 +20,12 @@ from pcsx.agents.bundled import (
     SUBSTITUTES,
     TEST_AGENTS,
 )
+from pcsx.agents.invoke import Call, Host, invocation_of, metadata_invocation
+from pcsx.agents.metadata import parse_metadata
+from pcsx.agents.names import AgentName
+from pcsx.agents.outcome import outcome_of
 from pcsx.agents.programs import RESOURCE_AGENTS
+from pcsx.agents.types import Exit, Invocation, Outcome
 from tests.agents.running import run
 from tests.ports import free_port
 

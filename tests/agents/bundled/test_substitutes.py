@@ -12,10 +12,12 @@ from pathlib import Path
 
 import pytest
 
-from pcsx.agents import AgentName, Call, Host, InstalledAgents, invocation_of, outcome_of
 from pcsx.agents.bundled import SUBSTITUTES
-from pcsx.agents.invoke import metadata_invocation
+from pcsx.agents.find import InstalledAgents
+from pcsx.agents.invoke import Call, Host, invocation_of, metadata_invocation
 from pcsx.agents.metadata import parse_metadata
+from pcsx.agents.names import AgentName
+from pcsx.agents.outcome import outcome_of
 from tests.agents.running import run
 from tests.waiting import until
 

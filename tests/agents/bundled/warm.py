@@ -12,7 +12,7 @@ import sys
 from pathlib import Path
 from types import TracebackType
 
-from pcsx.agents import Exit, Invocation
+from pcsx.agents.types import Exit, Invocation
 
 LIBRARIES = {
     "fence_pcsx_ipmi": "pyghmi.ipmi.command",

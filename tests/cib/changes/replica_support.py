@@ -2,8 +2,8 @@
 
 from dataclasses import replace
 
-from pcsx.cib import Cib
 from pcsx.cib.changes.replica import Proposal, propose
+from pcsx.cib.document import Cib
 from pcsx.cib.new_cluster import first_document
 
 

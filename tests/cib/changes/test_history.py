@@ -4,10 +4,10 @@ from dataclasses import replace
 
 import pytest
 
-from pcsx.cib import Cib, Version
 from pcsx.cib.changes.history import ChangeHistory
 from pcsx.cib.changes.patch import rebase
 from pcsx.cib.changes.replica import Change, Replica
+from pcsx.cib.document import Cib, Version
 from pcsx.errors import Conflict, Failed
 
 from .replica_support import names, proposal_for, start, with_resource

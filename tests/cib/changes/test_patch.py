@@ -7,8 +7,8 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from lxml import etree
 
-from pcsx.cib import Cib, Version
 from pcsx.cib.changes.patch import Patch, apply, between, diff, merge, rebase, rebased
+from pcsx.cib.document import Cib, Version
 from pcsx.errors import Conflict, Refused
 from tests.cib.strategies import cibs
 

@@ -4,8 +4,8 @@ from dataclasses import replace
 
 import pytest
 
-from pcsx.cib import Cib, Version
 from pcsx.cib.changes.replica import Change, ChangeCommitted, Diverged, Proposal, Replica
+from pcsx.cib.document import Cib, Version
 from pcsx.errors import Conflict, Failed, Finding, Refused
 from tests.cib.changes.replica_support import names, proposal_for, start, with_resource
 

@@ -8,10 +8,10 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from lxml import etree
 
-from pcsx.cib import Cib
 from pcsx.cib.changes.history import ChangeHistory
 from pcsx.cib.changes.patch import BOOKKEEPING, diff
 from pcsx.cib.changes.replica import Change, Proposal, Replica
+from pcsx.cib.document import Cib
 from pcsx.cib.edit import groups, nodes, properties, resources, tags
 from pcsx.errors import Refused
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.cib.edit.nodes import with_node_renamed
 from pcsx.cib.nodes.fence_delays import delay_base_ms
 from pcsx.cib.nodes.fence_reach import static_names

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from datetime import UTC, datetime
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.cib.nodes.fencing import devices_of
 
 CIB = Cib.from_bytes(

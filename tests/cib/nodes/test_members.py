@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.cib.edit.nodes import attributes
 from pcsx.cib.nodes.members import members_of
 from pcsx.daemon.state.ring_nodes import with_ring_nodes

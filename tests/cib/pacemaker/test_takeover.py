@@ -6,7 +6,7 @@ from collections import Counter
 
 import pytest
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.cib.pacemaker.takeover import (
     FAULT,
     IDLE,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.cib.properties.attributes import (
     found_by,
     has_resource,

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 import pcsx
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.cib.edit.properties import properties, set_properties
 from pcsx.cib.nodes.fencing import devices_of
 from pcsx.cib.properties.attributes import property_of, with_property

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.cib.resources.exclusive import exclusive_resources
 
 RULE = '<rule><date_expression operation="gt" start="2020-01-01"/></rule>'

@@ -7,7 +7,7 @@ and `stops` is whether a node that loses quorum stops all its resources.
 
 from __future__ import annotations
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.cib.resources.stop_time import stop_rules_of, worst_of
 
 DUMMY = 'class="ocf" provider="pcsx" type="dummy"'

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 from lxml import etree
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.cib.new_cluster import first_document
 from pcsx.cib.pacemaker.upgrade import upgraded
 from pcsx.cib.schema import check_shape, new_shape_findings

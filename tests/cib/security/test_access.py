@@ -5,8 +5,8 @@ from dataclasses import replace
 import pytest
 from lxml import etree
 
-from pcsx.cib import Cib
 from pcsx.cib.changes.replica import Change, Replica
+from pcsx.cib.document import Cib
 from pcsx.cib.security.access import Mode, can, readable
 from pcsx.cib.security.change_rights import forbidden_places
 from pcsx.cib.security.subject import Subject

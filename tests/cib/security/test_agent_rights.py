@@ -3,7 +3,7 @@
 import pytest
 from lxml import etree
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.cib.edit import moves
 from pcsx.cib.edit.tree import by_id
 from pcsx.cib.properties.attributes import with_attribute, with_property, with_remote_node

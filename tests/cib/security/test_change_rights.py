@@ -5,8 +5,8 @@ from dataclasses import replace
 import pytest
 from lxml import etree
 
-from pcsx.cib import Cib
 from pcsx.cib.changes.replica import Replica
+from pcsx.cib.document import Cib
 from pcsx.cib.edit import acls, moves
 from pcsx.cib.properties.attributes import with_attribute, with_property, with_remote_node
 from pcsx.cib.security.access import Mode, can

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.cib.properties.attributes import with_attribute, with_property
 from pcsx.cib.security import controls
 from pcsx.cib.security.agent_rights import AgentRights

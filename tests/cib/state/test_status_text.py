@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.cib.state.status import (
     HistoryCache,
     NodeStateRecord,

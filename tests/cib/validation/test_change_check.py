@@ -7,9 +7,9 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from lxml import etree
 
-from pcsx.cib import Cib
 from pcsx.cib.changes.patch import diff
 from pcsx.cib.changes.replica import Change, Replica
+from pcsx.cib.document import Cib
 from pcsx.cib.schema import new_shape_findings
 from pcsx.cib.validation.configuration import new_findings
 from pcsx.cib.validation.leader_checks import CHECKS

@@ -5,7 +5,7 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from lxml import etree
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.cib.validation.configuration import (
     GLOBAL_CHECKS,
     LOCAL_CHECKS,

@@ -6,7 +6,7 @@ import random
 
 import pytest
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.cib.validation.configuration import check, new_findings
 from pcsx.cib.validation.loops import cyclic_components, shortest_loop
 from pcsx.errors import Severity

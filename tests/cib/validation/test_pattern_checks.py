@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.cib.nodes.fencing import devices_of
 from pcsx.cib.validation.change_check import check_change, check_cib
 from pcsx.cib.validation.leader_checks import CHECKS

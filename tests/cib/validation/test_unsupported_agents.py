@@ -3,7 +3,7 @@
 import pytest
 from lxml import etree
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.cib.pacemaker.takeover import UNSUPPORTED, take_over
 from pcsx.cib.validation.configuration import check
 from pcsx.cib.validation.unsupported_agents import limitation_of_resource

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from datetime import UTC, datetime, timedelta
 
-from pcsx.cib import Cib
 from pcsx.cib.changes.replica import Change, Replica, propose
+from pcsx.cib.document import Cib
 from pcsx.daemon.changes.unconfirmed_changes import undo_trial
 from pcsx.daemon.state.ledger import ChangeConfirmed, CibChange, Ledger, decode, encode
 from pcsx.daemon.state.timers import RETRY_MS, Timers

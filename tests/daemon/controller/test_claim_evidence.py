@@ -7,8 +7,8 @@ from datetime import UTC, datetime
 
 import pytest
 
-from pcsx.cib import Cib
 from pcsx.cib.changes.replica import Replica
+from pcsx.cib.document import Cib
 from pcsx.daemon.controller.claim_evidence import ClaimEvidence
 from pcsx.daemon.controller.interlock import COMMIT_WAIT_MS, RETRY_MS, Clearance, Interlock
 from pcsx.daemon.executor.unprobed import probe
@@ -18,7 +18,7 @@ from pcsx.daemon.state.ledger import Ledger
 from pcsx.daemon.state.node_states import PENDING, NodeStatusTable
 from pcsx.daemon.state.ownership import Claim, OwnershipRecord
 from pcsx.daemon.state.remote_registry import REMOTES_FROM, RemoteAdded
-from pcsx.pe import ActionKind, GraphAction
+from pcsx.pe.transition import ActionKind, GraphAction
 from pcsx.ring.transport.frames import Boot
 from pcsx.values import Now
 from tests.daemon.state.ownership_support import STOP

@@ -6,8 +6,7 @@ from pcsx.cib.resources.stop_time import stop_rules_of
 from pcsx.daemon.events import Planned
 from pcsx.daemon.ports.controller import MembershipChanged
 from pcsx.daemon.state.messages import NodeStatus
-from pcsx.pe import GraphAction, Transition
-from pcsx.pe.transition import ActionKind
+from pcsx.pe.transition import ActionKind, GraphAction, Transition
 from pcsx.ring.transport.frames import Boot
 from tests.bench.takeover import LOST, Dc
 from tests.steps import calls_of

@@ -9,8 +9,7 @@ from pcsx.daemon.events import Planned
 from pcsx.daemon.ports.controller import CaseClosed, CaseOpened, CommitFact, MulticastOrder
 from pcsx.daemon.state.ledger import FenceClosed, FenceIntent
 from pcsx.daemon.state.messages import FenceOrder, FenceResult, Orders
-from pcsx.pe import GraphAction, Transition
-from pcsx.pe.transition import ActionKind
+from pcsx.pe.transition import ActionKind, GraphAction, Transition
 from pcsx.ring.transport.frames import Boot, ReachReason
 from tests.bench.takeover import DUMMY, LOST, Dc
 

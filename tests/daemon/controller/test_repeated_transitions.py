@@ -12,8 +12,7 @@ from pcsx.daemon.ports.controller import (
     OperationReported,
     ReplanNeeded,
 )
-from pcsx.pe import GraphAction, Transition
-from pcsx.pe.transition import ActionKind
+from pcsx.pe.transition import ActionKind, GraphAction, Transition
 from tests.bench.takeover import DUMMY, Dc
 
 PROBE = GraphAction(

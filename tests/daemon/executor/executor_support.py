@@ -7,7 +7,9 @@ from datetime import UTC, datetime
 from itertools import count
 from typing import Any
 
-from pcsx.agents import AgentDescription, Exit, Host
+from pcsx.agents.invoke import Host
+from pcsx.agents.metadata import AgentDescription
+from pcsx.agents.types import Exit
 from pcsx.daemon.effects import Kill, Spawn
 from pcsx.daemon.events import ChildExited
 from pcsx.daemon.executor.executor import (

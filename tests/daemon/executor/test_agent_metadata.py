@@ -5,8 +5,10 @@ from __future__ import annotations
 from datetime import UTC, datetime
 from itertools import count
 
-from pcsx.agents import AgentDescription, Exit, Host
-from pcsx.cib import Cib
+from pcsx.agents.invoke import Host
+from pcsx.agents.metadata import AgentDescription
+from pcsx.agents.types import Exit
+from pcsx.cib.document import Cib
 from pcsx.cib.resources.agents import agents_of
 from pcsx.daemon.effects import Spawn
 from pcsx.daemon.events import ChildExited

@@ -5,7 +5,8 @@ from __future__ import annotations
 from datetime import UTC, datetime
 from itertools import count
 
-from pcsx.agents import Exit, Host
+from pcsx.agents.invoke import Host
+from pcsx.agents.types import Exit
 from pcsx.cib.alerting.alerts import AlertRecipient
 from pcsx.daemon.effects import Spawn
 from pcsx.daemon.events import ChildExited

@@ -11,7 +11,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from pcsx.agents import OperationStatus, StartRecord, parse_metadata
+from pcsx.agents.metadata import parse_metadata
+from pcsx.agents.types import OperationStatus, StartRecord
 from pcsx.daemon.effects import ForgetStart, Kill, Spawn
 from pcsx.daemon.executor.executor import (
     AbandonOrders,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from datetime import UTC, datetime
 
-from pcsx.agents import Exit, OperationStatus, Outcome
+from pcsx.agents.types import Exit, OperationStatus, Outcome
 from pcsx.daemon.executor.operation_log import OUTPUTS_MAX, OperationLog
 from pcsx.daemon.state.records import ActionOrder
 from pcsx.values import Now

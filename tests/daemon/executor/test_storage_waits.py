@@ -4,8 +4,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from pcsx.agents import OperationStatus, Outcome
 from pcsx.agents.outcome import GENERIC, NOT_RUNNING, RUNNING_PROMOTED
+from pcsx.agents.types import OperationStatus, Outcome
 from pcsx.daemon.executor.storage_waits import StorageWaits
 
 TIMED_OUT = Outcome(GENERIC, OperationStatus.TIMEOUT)

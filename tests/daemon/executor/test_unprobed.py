@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.daemon.executor.unprobed import unprobed
 
 TEXT = b"""<cib validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_epoch="0">

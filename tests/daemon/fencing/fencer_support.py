@@ -6,7 +6,9 @@ from datetime import UTC, datetime
 from itertools import count
 from typing import Any
 
-from pcsx.agents import AgentDescription, Exit, Host, parse_metadata
+from pcsx.agents.invoke import Host
+from pcsx.agents.metadata import AgentDescription, parse_metadata
+from pcsx.agents.types import Exit
 from pcsx.cib.nodes.fencing import Device, DeviceLevel, Devices
 from pcsx.daemon.effects import Spawn
 from pcsx.daemon.events import ChildExited

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from pcsx.agents import AgentDescription
+from pcsx.agents.metadata import AgentDescription
 from pcsx.cib.nodes.fencing import Device
 from pcsx.daemon.fencing.power_watch import (
     HealthyNodes,

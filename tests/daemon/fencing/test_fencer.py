@@ -10,7 +10,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from pcsx.agents import Exit, Host, parse_metadata
+from pcsx.agents.invoke import Host
+from pcsx.agents.metadata import parse_metadata
+from pcsx.agents.types import Exit
 from pcsx.cib.nodes.fencing import Device, DeviceLevel, Devices
 from pcsx.daemon.effects import Kill
 from pcsx.daemon.events import ChildExited

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from pcsx.agents import AgentDescription, parse_metadata
+from pcsx.agents.metadata import AgentDescription, parse_metadata
 from pcsx.cib.nodes.fencing import Device, DeviceLevel
 from pcsx.daemon.effects import Kill
 from pcsx.daemon.fencing.fence_race import MARGIN_MS, POWER_CUT_MS

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from pcsx.agents import parse_metadata
+from pcsx.agents.metadata import parse_metadata
 from pcsx.cib.nodes.fencing import DeviceLevel
 from pcsx.daemon.fencing.fencer import RECHECK_MS
 from pcsx.daemon.fencing.unfencing import unfencers

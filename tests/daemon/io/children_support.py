@@ -8,7 +8,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
-from pcsx.agents import Exit, Invocation
+from pcsx.agents.types import Exit, Invocation
 from pcsx.daemon.io.children import Children
 
 ENV = (("PATH", "/usr/bin:/bin"),)

@@ -7,7 +7,7 @@ import os
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 
-from pcsx.agents import Exit
+from pcsx.agents.types import Exit
 from pcsx.daemon.io.children import Children
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from pcsx.agents import Host
+from pcsx.agents.invoke import Host
 from pcsx.daemon.io.start_checks import check_all
 from pcsx.readiness.reports import collect_remarks
 from pcsx.readiness.start_checks import CheckCache, StartCheck

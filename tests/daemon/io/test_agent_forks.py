@@ -10,7 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from pcsx.agents import Exit, Host, Invocation
+from pcsx.agents.invoke import Host
+from pcsx.agents.types import Exit, Invocation
 from pcsx.daemon.io import agent_forks
 from pcsx.daemon.io.children import Children
 from pcsx.system.priority import HIGH_PRIORITY_NICE, raise_priority

@@ -15,8 +15,9 @@ from pathlib import Path
 
 import pytest
 
-from pcsx.agents import Invocation, OperationStatus, Secret, outcome_of
 from pcsx.agents.invoke import Host, fence_invocation
+from pcsx.agents.outcome import outcome_of
+from pcsx.agents.types import Invocation, OperationStatus, Secret
 from pcsx.daemon.io.children import TAIL_BYTES, Children
 from tests.daemon.io.children_support import ENV, is_alive, run, shell, wait_gone
 from tests.waiting import in_time

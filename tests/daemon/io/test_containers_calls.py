@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from pcsx.agents import Exit, Invocation, bundled
-from pcsx.agents.types import Inside
+from pcsx.agents import bundled
+from pcsx.agents.types import Exit, Inside, Invocation
 from pcsx.daemon.io import container_calls
 from pcsx.daemon.io.containers import ContainerPipes
 

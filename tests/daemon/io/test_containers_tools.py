@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from pcsx.agents import Exit
+from pcsx.agents.types import Exit
 from pcsx.daemon.events import Requested
 from pcsx.daemon.io import containers
 from pcsx.daemon.io.containers import ContainerPipes

@@ -8,7 +8,7 @@ from random import Random
 
 import pytest
 
-from pcsx.agents import Host
+from pcsx.agents.invoke import Host
 from pcsx.agents.types import Exit
 from pcsx.daemon.effects import Reply, StartNewBoot
 from pcsx.daemon.events import Requested

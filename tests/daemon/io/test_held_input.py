@@ -14,8 +14,8 @@ from pathlib import Path
 
 import pytest
 
-from pcsx.agents import Exit, Host, Invocation
-from pcsx.agents.invoke import fence_argv
+from pcsx.agents.invoke import Host, fence_argv
+from pcsx.agents.types import Exit, Invocation
 from pcsx.daemon.io import children as io
 from pcsx.daemon.io import held_input
 from pcsx.daemon.io.children import Children

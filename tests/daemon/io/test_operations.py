@@ -10,7 +10,8 @@ from datetime import UTC, datetime
 from itertools import count
 from pathlib import Path
 
-from pcsx.agents import Exit, Host
+from pcsx.agents.invoke import Host
+from pcsx.agents.types import Exit
 from pcsx.daemon.effects import Kill, Spawn
 from pcsx.daemon.events import ChildExited
 from pcsx.daemon.executor.executor import (

@@ -7,9 +7,8 @@ import threading
 
 import pytest
 
-from pcsx.cib import Cib
 from pcsx.cib.changes.replica import Replica
-from pcsx.cib.document import SLICE
+from pcsx.cib.document import SLICE, Cib
 from pcsx.daemon.io import states
 from pcsx.daemon.state.compression import packed
 from pcsx.daemon.state.ledger import BootEnded, Ledger, LedgerSnapshot

@@ -23,10 +23,10 @@ from pcsx.daemon.io import planner as brains_end
 from pcsx.daemon.io import worker
 from pcsx.daemon.io.planner import STATUS_JOBS_MAX, TRIALS_MAX, Planner
 from pcsx.daemon.io.worker import WorkerProcess
-from pcsx.pe import Transition
 from pcsx.pe.incremental.loss_plans import LossPlans
 from pcsx.pe.read import working_set
 from pcsx.pe.schedule import schedule
+from pcsx.pe.transition import Transition
 from pcsx.status.build import state_of
 from tests.pe import small
 from tests.pe.small import NOON

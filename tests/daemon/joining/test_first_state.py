@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.cib import Cib
 from pcsx.cib.changes.replica import Replica
+from pcsx.cib.document import Cib
 from pcsx.daemon.joining.first_state import validate_state
 from pcsx.daemon.state.ledger import Ledger
 

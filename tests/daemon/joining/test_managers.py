@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from pcsx.agents import Host
+from pcsx.agents.invoke import Host
 from pcsx.agents.types import Exit
 from pcsx.daemon.effects import OpenStream, Reply, StartNewBoot
 from pcsx.daemon.joining import managers

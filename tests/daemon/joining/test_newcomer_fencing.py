@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.cib.edit.properties import set_properties
 from pcsx.cib.edit.resources import PrimitiveDraft, create
 from pcsx.cib.new_cluster import first_document

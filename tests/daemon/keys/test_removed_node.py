@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.daemon.events import HeartSays
 from pcsx.daemon.joining import unknown_callers
 from pcsx.daemon.ports.dialogue import DialogueStep
 from pcsx.protocol import KeyRotate, KeyStatus, NodeRemove, QuorumInfo
+from pcsx.ring.port import FromHeart
 from pcsx.ring.transport.frames import UnknownCaller
 from tests.sim.cluster import Cluster
 
@@ -94,7 +94,7 @@ def test_key_of_a_removed_node_does_not_pass_for_a_new_node(monkeypatch):
 
         monkeypatch.setattr(unknown_callers, "Dialogue", Answered)
         since = len(cluster.trace)
-        cluster.deliver(cluster.machines[1], HeartSays(UnknownCaller(id, "192.0.2.99", 5450)))
+        cluster.deliver(cluster.machines[1], FromHeart(UnknownCaller(id, "192.0.2.99", 5450)))
         cluster.run(4000)
         return any("has a newer version of this cluster" in line for line in cluster.trace[since:])
 

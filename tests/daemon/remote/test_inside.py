@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from pcsx.agents import Host
-from pcsx.agents.invoke import Call, invocation_of
+from pcsx.agents.invoke import Call, Host, invocation_of
 from pcsx.daemon.remote.inside import call_inside, host_inside, with_tools_mounted
 
 HOST = Host(node="n1", containers="/state/containers", container_pipes="/run/containers")

@@ -7,8 +7,8 @@ from dataclasses import replace
 import pytest
 
 from pcsx import protocol as ask
-from pcsx.cib import Cib
 from pcsx.cib.changes.patch import diff
+from pcsx.cib.document import Cib
 from pcsx.cib.properties.attributes import with_attribute
 from pcsx.daemon.remote.wire_format import encode_message
 from pcsx.daemon.requests.remote_rights import SERVED, remote_node

@@ -6,8 +6,8 @@ from random import Random
 
 import pytest
 
-from pcsx.cib import Cib
 from pcsx.cib.changes.replica import Change, Replica, propose
+from pcsx.cib.document import Cib
 from pcsx.cib.validation.configuration import OPTIONS_MAX, VALUE_MAX, check
 from pcsx.daemon.state.change_size import TEXT_MAX, check_size
 from pcsx.daemon.state.ledger import CibChange, Ledger, decode, encode

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from pcsx.agents import OperationStatus, Outcome
+from pcsx.agents.types import OperationStatus, Outcome
 from pcsx.cib.document import Cib
 from pcsx.daemon.executor.unprobed import probe
 from pcsx.daemon.state.duplicates import ISOLATION, copy_attributes, stray_attributes

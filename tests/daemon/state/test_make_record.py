@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import pytest
 
-from pcsx.agents import AgentDescription, OperationStatus, Outcome, Parameter
-from pcsx.agents.metadata import AdvisedAction
+from pcsx.agents.metadata import AdvisedAction, AgentDescription, Parameter
+from pcsx.agents.types import OperationStatus, Outcome
 from pcsx.daemon.state.make_record import record_of
 from pcsx.daemon.state.records import ActionOrder, OpRecord
 from pcsx.pe.digests import digest_of

@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from pcsx.agents import OperationStatus, Outcome
+from pcsx.agents.types import OperationStatus, Outcome
 from pcsx.daemon.executor.unprobed import probe
 from pcsx.daemon.state.make_record import record_of
 from pcsx.daemon.state.messages import NodeStatus

@@ -10,7 +10,7 @@ from dataclasses import replace
 
 import pytest
 
-from pcsx.agents import OperationStatus as Status
+from pcsx.agents.types import OperationStatus as Status
 from pcsx.daemon.state.ledger import decode, encode
 from pcsx.daemon.state.ownership import (
     Claim,

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from pcsx.cib import Cib
 from pcsx.cib.changes.replica import Replica
+from pcsx.cib.document import Cib
 from pcsx.cib.new_cluster import first_document
 from pcsx.daemon.state.ledger import Ledger, decode, encode
 from pcsx.daemon.state.remote_registry import REMOTES_FROM, RemoteAdded, RemoteRemoved

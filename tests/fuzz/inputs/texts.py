@@ -11,7 +11,7 @@ from random import Random
 from lxml import etree
 
 from pcsx import values
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.cib.edit import moves
 from pcsx.cib.edit import rules as rule_words
 from pcsx.cib.editable import unseal

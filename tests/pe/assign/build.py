@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from datetime import UTC, datetime
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.cib.objects import Document
 from pcsx.pe.assign import bundle, clone, group, primitive
 from pcsx.pe.assign.colocated import link

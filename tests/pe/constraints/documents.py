@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from datetime import UTC, datetime
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.pe.assign.initial_scores import prepare_scores
 from pcsx.pe.constraints import location
 from pcsx.pe.model import Resource, WorkingSet

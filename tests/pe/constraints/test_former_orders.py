@@ -6,7 +6,7 @@ from itertools import pairwise
 
 import pytest
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.cib.resources.removals import removal_of
 from pcsx.cib.resources.stop_time import DEFAULT_STOP_MS, stop_rules_of, with_removed
 from pcsx.pe.constraints import former_orders

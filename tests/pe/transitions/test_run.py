@@ -7,8 +7,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from pcsx.pe import GraphAction, Transition
-from pcsx.pe.transition import ActionKind
+from pcsx.pe.transition import ActionKind, GraphAction, Transition
 from pcsx.pe.transitions.run import (
     URGENT,
     Abort,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.agents import Host
+from pcsx.agents.invoke import Host
 from pcsx.readiness.machine.agents import server_of
 from pcsx.tools.local.local_facts import facts_of_host
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import UTC, datetime
 from random import Random
 
-from pcsx.ring.log import Log
+from pcsx.ring.log.raft import Log
 from pcsx.ring.messages import App, AppResp, PreVoteResp, Vote, VoteResp, decode
 from pcsx.ring.outbox import Outbox
 from pcsx.ring.port import HardState, Persist, Recovered, SendFrame, Snapshot

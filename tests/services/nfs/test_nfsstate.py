@@ -7,7 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from pcsx.agents import Call, Host, Outcome, invocation_of, outcome_of
+from pcsx.agents.invoke import Call, Host, invocation_of
+from pcsx.agents.outcome import outcome_of
+from pcsx.agents.types import Outcome
 from tests.agents.running import run
 from tests.waiting import until
 

@@ -1,6 +1,6 @@
 """Small helpers: a configuration from text, and the text of one."""
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.cib.editable import Element, from_xml
 from pcsx.shell.crm import Workspace, read, show
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.cib.editable import Element, seal, unseal
 from pcsx.cib.validation.configuration import check
 from pcsx.errors import PcsxError, Severity

@@ -2,7 +2,7 @@
 
 import pytest
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.cib.editable import COMMENTS, Element, unseal
 from pcsx.cib.elements import RESOURCES
 from pcsx.errors import Refused

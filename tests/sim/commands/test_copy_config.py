@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from pcsx.agents import Exit
 from pcsx.agents.bundled import config_files
+from pcsx.agents.types import Exit
 from pcsx.daemon.io.config_digests import ConfigReader
 from pcsx.readiness.reports import empty_report
 from pcsx.readiness.start_checks import RoundResult, start_checks

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from pcsx.agents import invocation_of
+from pcsx.agents.invoke import invocation_of
 from pcsx.protocol import Cleanup
 from tests.sim.commands.removals_support import Site
 from tests.sim.remotes.bundles_support import bundled

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from pcsx.agents import Exit
+from pcsx.agents.types import Exit
 from tests.sim.cluster import Cluster
 
 POWER = '<primitive id="power" class="stonith" type="fence_pcsx_demo"/>'

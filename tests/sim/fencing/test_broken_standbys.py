@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.agents import Exit
-from pcsx.cib import Cib
+from pcsx.agents.types import Exit
+from pcsx.cib.document import Cib
 from pcsx.cib.edit import nodes
 from pcsx.daemon.state.ledger import Ledger
 from pcsx.pe.schedule import schedule

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from pcsx.agents import Exit
+from pcsx.agents.types import Exit
 from tests.sim.chaos import RESOURCES
 from tests.sim.cluster import Cluster
 

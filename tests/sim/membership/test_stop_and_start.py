@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.agents import Exit
+from pcsx.agents.types import Exit
 from pcsx.protocol import NodeStop
 from tests.sim.resources.left_running_support import start_cluster
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.cib.properties.attributes import property_of
 from pcsx.protocol import GetCib, WaitIdle
 from tests.sim.chaos import RESOURCES

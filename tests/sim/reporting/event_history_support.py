@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from lxml import etree
 
-from pcsx.agents import Exit, Invocation
+from pcsx.agents.types import Exit, Invocation
 from pcsx.protocol import GetEvents
 from tests.sim.chaos import RESOURCES
 from tests.sim.cluster import Cluster

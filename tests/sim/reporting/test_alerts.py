@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from lxml import etree
 
-from pcsx.agents import Exit
+from pcsx.agents.types import Exit
 from pcsx.daemon.alerts import problem_events
 from pcsx.daemon.executor.alerts import DEFERRED, REFUSED, REJECTED
 from pcsx.status.alarms import alarms_of

@@ -6,7 +6,7 @@ from contextlib import nullcontext
 
 import pytest
 
-from pcsx.agents import Exit
+from pcsx.agents.types import Exit
 from pcsx.common.health import AgentHealth, ReplicaState
 from pcsx.services.catalog import ADAPTERS
 from pcsx.shell.procedures import machine as local_machine

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.daemon import effects
 from pcsx.protocol import CheckReadiness
 from pcsx.readiness.model import DiskTraits

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from pcsx.agents import invocation_of
+from pcsx.agents.invoke import invocation_of
 from pcsx.daemon.status import copy_search
 from pcsx.protocol import Cleanup, SearchCopies
 from tests.sim.cluster_faults import set_standby

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from pcsx.agents import Exit
+from pcsx.agents.types import Exit
 from tests.sim.machine import Machine
 from tests.sim.remotes.world import RemoteCluster
 

@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.daemon.controller.scheduler_faults import HANG_MS
 from pcsx.pe.read import working_set
 from pcsx.protocol import GetStatus, WaitIdle

@@ -8,7 +8,7 @@ from unittest.mock import patch
 
 import pytest
 
-from pcsx.agents import Exit
+from pcsx.agents.types import Exit
 from pcsx.change.impact.rehearsal import Rehearsal
 from pcsx.cib.new_cluster import DEFAULTS_PREFIX, RESOURCE_DEFAULTS
 from pcsx.cib.state.start_failures import PAUSES_S, StartFailures

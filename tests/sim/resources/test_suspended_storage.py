@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.agents import Exit
+from pcsx.agents.types import Exit
 from pcsx.cib.state.status import WAITS_FOR_STORAGE
 from pcsx.common.health import AgentHealth, Condition, critical
 from pcsx.daemon.readiness import suspended_storage, write_probes

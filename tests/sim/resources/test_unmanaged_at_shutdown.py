@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.cib.resources.left_alone import instances_of, left_alone
 from pcsx.daemon import events
 from tests.sim.resources.left_running_support import maintain, prefer, shown, start_cluster

@@ -6,7 +6,7 @@ from random import Random
 
 from lxml import etree
 
-from pcsx.cib import Cib
+from pcsx.cib.document import Cib
 from pcsx.cib.properties.attributes import property_of
 from tests.sim.administrators import administrators_of
 from tests.sim.cluster import Call

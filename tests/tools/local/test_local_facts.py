@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from pcsx.agents import Host
 from pcsx.agents.bundled import facts
+from pcsx.agents.invoke import Host
 from pcsx.tools.local.local_facts import facts_of_host
 
 

@@ -24,7 +24,8 @@ from dataclasses import replace
 from itertools import count
 from typing import Final
 
-from pcsx.agents import AgentDescription, Host
+from pcsx.agents.invoke import Host
+from pcsx.agents.metadata import AgentDescription
 from pcsx.cib.resources.left_alone import instances_of
 from pcsx.cib.security.subject import Subject
 from pcsx.common.lean import dataclass

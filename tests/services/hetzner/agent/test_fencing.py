@@ -7,8 +7,8 @@ import threading
 
 import pytest
 
-from pcsx.agents import Host, fence_invocation
 from pcsx.agents.bundled.fence_protocol import OFF, OK, FenceError
+from pcsx.agents.invoke import Host, fence_invocation
 from pcsx.services.hetzner.agent.fencing import AGENT
 from tests.rigs.hetzner.cloud import READ_ONLY_TOKEN, TOKEN, Action
 

@@ -12,7 +12,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from pcsx.agents import Call, Host, Invocation, Outcome, invocation_of, outcome_of
+from pcsx.agents.invoke import Call, Host, invocation_of
+from pcsx.agents.outcome import outcome_of
+from pcsx.agents.types import Invocation, Outcome
 from pcsx.pe.health.checks import HOLD_PREFIX
 from pcsx.services.model import EXTRA_COPY
 from pcsx.services.ocf.kill import ProcessState
