@@ -87,7 +87,7 @@ def dispatch() -> int:
         from pcsx.tools.table import TOOLS
 
         if name in TOOLS:
-            from pcsx.tools.main import main as run_tool
+            from pcsx.tool_main import main as run_tool
 
             return run_tool(name, sys.argv[1:])
     from pcsx.cli import run

@@ -19,8 +19,8 @@ from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from typing import TYPE_CHECKING, Any, Final, Self
 
-from pcsx.common.group_wire import is_json, pack_send, read_reply
 from pcsx.errors import Finding, NoCluster, NotAuthorised, PcsxError, Refused, TimedOut, from_json
+from pcsx.group_wire import is_json, pack_send, read_reply
 from pcsx.protocol import (
     HEADER,
     MAX_MESSAGE,

@@ -32,7 +32,8 @@ if TYPE_CHECKING:
     from pcsx.common.fencing_hardware import FencingHardware
     from pcsx.common.history_model import DiaryReply, HistoryPage
     from pcsx.common.job_runs import StoredJobRecord
-    from pcsx.readiness.model import StartReport
+    from pcsx.common.readiness_model import StartReport
+    from pcsx.common.status_model import CopySearchReply, IdleReply, StateReply, StatusReply
     from pcsx.replies import (
         AgentReply,
         ChangesReply,
@@ -49,7 +50,6 @@ if TYPE_CHECKING:
         TransportStats,
         WatchdogTestReply,
     )
-    from pcsx.status.model import CopySearchReply, IdleReply, StateReply, StatusReply
 
     ReplyT = TypeVar("ReplyT", default=Any)
     """The response to a request. A plain `Request` is one of any kind."""

@@ -9,8 +9,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Literal, NotRequired, TypedDict
 
 if TYPE_CHECKING:
+    from pcsx.common.status_model import FencingCase
     from pcsx.errors import FindingJson
-    from pcsx.status.model import FencingCase
 
 
 class ProgressMessage(TypedDict, total=False):

@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from pcsx.client import Group, payload_of
-from pcsx.common.group_wire import Arrived, pack_reply
 from pcsx.errors import NoCluster
+from pcsx.group_wire import Arrived, pack_reply
 
 
 def test_lines_that_have_come_are_yielded_without_waiting(tmp_path: Path):

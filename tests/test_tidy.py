@@ -15,84 +15,60 @@ from pathlib import Path
 
 import pytest
 
+from pcsx.catalog.tables import SERVICES
 from pcsx.daemon.state.cluster_state import ClusterState
-from pcsx.services.catalog import SERVICES
 
 ROOT = Path(__file__).parents[1]
 PACKAGE = ROOT / "pcsx"
 FILES = sorted(PACKAGE.rglob("*.py"))
 
-LAYERS = {
-    "pcsx.values": 1,
-    "pcsx.common.checksums": 1,
-    "pcsx.common.blake2_fallback": 1,
-    "pcsx.errors": 1,
-    "pcsx.text.redact": 1,
-    "pcsx.text.command_secrets": 1,
-    "pcsx.text.json_input": 1,
-    "pcsx.text.listing": 1,
-    "pcsx.text.patterns": 1,
-    "pcsx.text.pattern_syntax": 1,
-    "pcsx.text.plain_text": 1,
-    "pcsx.text.released_texts": 1,
-    "pcsx.text.saved_text": 1,
-    "pcsx.text.split_brain": 1,
-    "pcsx.text.typed_json": 1,
-    "pcsx.common.health": 1,
-    "pcsx.common.job_runs": 1,
-    "pcsx.text.job_texts": 1,
-    "pcsx.common.problem_kinds": 1,
-    "pcsx.common.problems": 1,
-    "pcsx.common.fence_kinds": 1,
-    "pcsx.common.history_model": 1,
-    "pcsx.common.sbd_report": 1,
-    "pcsx.cib": 2,
-    "pcsx.ring": 2,
-    "pcsx.agents": 2,
-    "pcsx.protocol": 3,
-    "pcsx.common.group_wire": 3,
-    "pcsx.pe": 3,
-    "pcsx.readiness": 3,
-    "pcsx.status": 3,
-    "pcsx.change": 3,
-    "pcsx.client": 4,
-    "pcsx.system.acting_user": 4,
-    "pcsx.tools": 4,
-    "pcsx.tools.local": 5,
-    "pcsx.daemon": 4,
-    "pcsx.corosync": 5,
-    "pcsx.sam": 5,
-    "pcsx.checker": 5,
-    "pcsx.sbd": 5,
-    "pcsx.shell": 5,
-    "pcsx.web": 5,
-    "pcsx.daemon.main": 5,
-    "pcsx.daemon.io": 5,
-    "pcsx.__main__": 6,
-    "pcsx.cli": 6,
-    "pcsx.tools.main": 6,
-    "pcsx.system.own_address": 5,
-    "pcsx.services.model": 1,
-    "pcsx.services.catalog": 1,
-    "pcsx.services.ocf": 2,
-    "pcsx": 0,
+LAYERS = (
+    ("common",),
+    ("values", "errors", "catalog"),
+    ("text", "replies"),
+    ("system", "protocol"),
+    ("cib", "ring", "agents", "group_wire"),
+    ("pe", "client"),
+    ("readiness", "corosync", "sam", "sbd", "checker"),
+    ("change",),
+    ("services",),
+    ("status", "review"),
+    ("tools",),
+    ("daemon", "shell"),
+    ("cli",),
+    ("tool_main",),
+    ("__main__",),
+)
+"""The top-level packages and modules, from the lowest. Each imports only lower layers."""
+LAUNCHERS = {
+    "pcsx.agents.bundled.adapters.__main__",
+    "pcsx.agents.bundled.facts",
+    "pcsx.agents.bundled.fence_pcsx_hetzner",
+    "pcsx.agents.bundled.sbd",
 }
-"""The longest name that fits decides."""
-SERVICE_LAYERS = {
-    "service": 1,
-    "config": 1,
-    "settings": 1,
-    "record": 1,
-    "decisions": 1,
-    "agent": 2,
-    "adapter": 2,
-    "probe": 2,
-    "runner": 5,  # an agent that is a client of the daemon
-}
-"""The layer of a file or folder in a service's folder, by the first word of its name.
+"""Scripts that load the code of a service or of SBD by name.
 
-All others, such as `readiness.py`, `problems.py`, `rules.py` and their helpers, are in layer 3.
+They cannot move to a higher layer, because a 0.7.0 daemon runs them by path after an upgrade.
 """
+IMPORTED_BY_NAME = re.compile(r"""import_module\(f?"(pcsx\.\w+)""")
+
+PURE = (
+    "values", "errors", "text", "common", "catalog", "protocol", "replies", "group_wire", "cib",
+    "ring", "agents", "pe", "readiness", "change", "services", "status", "review", "tools",
+    "daemon",
+)  # fmt: skip
+"""The packages that do no I/O, apart from their parts in `WITH_IO` and `SERVICE_FILES_WITH_IO`."""
+WITH_IO = (
+    "pcsx.agents.bundled",
+    "pcsx.agents.find",
+    "pcsx.services.ocf",
+    "pcsx.services.run_adapter",
+    "pcsx.tools.local",
+    "pcsx.daemon.main",
+    "pcsx.daemon.io",
+)
+SERVICE_FILES_WITH_IO = ("agent", "adapter", "probe", "runner")
+"""By the first word of the name of a file or folder in a service's folder."""
 
 FLOORS = (
     ("state", "settings_file", "border", "rights", "phases"),
@@ -129,7 +105,7 @@ SHELL_FLOORS = (
     ("change", "history"),
     ("editing", "procedures", "pacemaker"),
     ("takeover", "demo"),
-    ("services",),
+    ("services", "web"),
     ("invocation",),
     ("monitor",),
     ("completion", "compat"),
@@ -174,10 +150,10 @@ LIBRARIES = {
         "pcsx.ring.transport.noise",
         "pcsx.ring.transport.primitives",
         "pcsx.system.certificates",
-        "pcsx.web.certificate",
+        "pcsx.shell.web.certificate",
         "pcsx.daemon.io.service_setup",
     ),
-    "aiohttp": ("pcsx.web", "pcsx.shell.commands.web"),
+    "aiohttp": ("pcsx.shell.web", "pcsx.shell.commands.web"),
     "zeroconf": ("pcsx.daemon.io.discovery",),
     "pyghmi": ("pcsx.agents.bundled",),
     "click": ("pcsx.cli", "pcsx.shell"),
@@ -199,24 +175,13 @@ def service_file_of(module: str) -> str:
     return ""
 
 
-def layer_of(module: str) -> int:
-    if module.startswith("pcsx.services.") and (file := service_file_of(module)):
-        return SERVICE_LAYERS.get(file, 3)
-    fits = [name for name in LAYERS if module == name or module.startswith(name + ".")]
-    return LAYERS[max(fits, key=len)]
+def package_of(module: str) -> str:
+    return f"{module}.".split(".")[1]
 
 
 def is_pure(module: str) -> bool:
-    of_clients = ("pcsx.client", "pcsx.system.acting_user")
-    if module.startswith(("pcsx.agents.bundled", "pcsx.agents.find", *of_clients)):
-        return False
-    if module.startswith("pcsx.services.ocf") or service_file_of(module) in (
-        "agent",
-        "adapter",
-        "probe",
-    ):
-        return False
-    return 1 <= layer_of(module) <= 4
+    has_io = module.startswith(WITH_IO) or service_file_of(module) in SERVICE_FILES_WITH_IO
+    return package_of(module) in PURE and not has_io
 
 
 @cache
@@ -276,51 +241,49 @@ def every_import() -> Iterator[tuple[str, str]]:
     return ((name_of(file), name) for file in FILES for name in ours(file, typing=True))
 
 
-def test_imports_go_down_the_layers():
+LAYER_OF = {package: at for at, packages in enumerate(LAYERS) for package in packages} | {"": -1}
+
+
+def goes_down(module: str, name: str) -> bool:
+    here = package_of(module)
+    there = package_of(name)
+    return here == there or LAYER_OF[there] < LAYER_OF[here]
+
+
+def test_packages_import_only_lower_layers():
+    """So none imports a package that imports it, also for types or in a function."""
+    assert [(module, name) for module, name in every_import() if not goes_down(module, name)] == []
+
+
+def test_only_launchers_import_a_higher_layer_by_name():
+    upward = {
+        name_of(file)
+        for file in FILES
+        for name in IMPORTED_BY_NAME.findall(file.read_text())
+        if LAYER_OF[package_of(name)] > LAYER_OF[package_of(name_of(file))]
+    }
+    assert upward == LAUNCHERS
+
+
+def test_agents_load_neither_the_configuration_nor_the_scheduler():
+    """Their start-up time counts in every failover."""
     for file in FILES:
         module = name_of(file)
-        layer = layer_of(module)
-        if module == "pcsx.shell.commands.daemon":
-            continue  # the one door from the shell to the daemon, opened by name when it is run
-        wrong = [name for name in ours(file) if layer_of(name) > layer]
-        assert not wrong, f"{module} imports upward: {wrong}"
+        is_agent = service_file_of(module) in ("agent", "adapter", "probe")
+        if is_agent or module.startswith("pcsx.services.ocf"):
+            heavy = [name for name in ours(file) if package_of(name) in ("cib", "pe", "readiness")]
+            assert not heavy, f"{module} imports {heavy}"
 
 
-def test_services_do_not_import_the_shell():
+STRANGERS = (("pcsx.pe", "pcsx.ring"), ("pcsx.pe", "pcsx.agents"), ("pcsx.shell", "pcsx.ring"))
+"""Packages that do not import another, although it is in a lower layer."""
+
+
+def test_sides_do_not_know_each_other():
     for module, name in every_import():
-        if module.startswith("pcsx.services"):
-            assert not name.startswith("pcsx.shell"), f"{module} imports {name}"
-
-
-STRANGERS = (
-    ("pcsx.ring", "pcsx.cib"),
-    ("pcsx.ring", "pcsx.agents"),
-    ("pcsx.cib", "pcsx.agents"),
-    ("pcsx.pe", "pcsx.ring"),
-    ("pcsx.pe", "pcsx.agents"),
-    ("pcsx.shell", "pcsx.ring"),
-    ("pcsx.shell", "pcsx.daemon"),
-    ("pcsx.web", "pcsx.daemon"),
-)
-
-
-@pytest.mark.parametrize("sides", STRANGERS, ids=" and ".join)
-def test_sides_do_not_know_each_other(sides: tuple[str, str]):
-    for here, there in (sides, sides[::-1]):
-        if (here, there) == ("pcsx.ring", "pcsx.pe"):
-            continue
-        for file in FILES:
-            if name_of(file).startswith(here):
-                wrong = [name for name in ours(file) if name.startswith(there)]
-                assert not wrong, f"{name_of(file)} imports {wrong}"
-
-
-def test_status_builds_on_readiness_and_readiness_on_the_scheduler():
-    order = ("pe", "readiness", "status", "change")
-    for module, name in every_import():
-        here, there = (f"{each}.".split(".")[1] for each in (module, name))
-        if here in order and there in order:
-            assert order.index(there) <= order.index(here), f"{module} imports {name}"
+        for here, there in STRANGERS:
+            if module.startswith(here):
+                assert not name.startswith(there), f"{module} imports {name}"
 
 
 def test_pure_packages_are_pure():
@@ -445,7 +408,7 @@ def test_only_its_methods_change_a_run():
     """`run.changed = False`, for example, would hide what an earlier step has changed."""
     assignments = []
     for file in FILES:
-        if not name_of(file).startswith(("pcsx.shell", "pcsx.services", "pcsx.web", "pcsx.cli")):
+        if not name_of(file).startswith(("pcsx.shell", "pcsx.services", "pcsx.cli")):
             continue
         part_of_run = re.compile(rf"(\w+\.)*({'|'.join(_run_names(tree_of(file)))})\.")
         assignments += [
@@ -483,8 +446,7 @@ def test_no_commit_bypasses_the_review():
     committers = {
         f"{name_of(file).removeprefix('pcsx.')}.{function.name}"
         for file in FILES
-        if name_of(file).startswith(("pcsx.shell", "pcsx.web", "pcsx.cli"))
-        and "ommit(" in file.read_text()
+        if name_of(file).startswith(("pcsx.shell", "pcsx.cli")) and "ommit(" in file.read_text()
         for top in tree_of(file).body
         for function in (top.body if isinstance(top, ast.ClassDef) else [top])
         if any(map(_is_commit, ast.walk(function)))
@@ -517,29 +479,27 @@ def test_no_decision_reads_the_name_of_a_command():
 NAMING_AN_AGENT = {
     "pcsx.agents.bundled": "the substitutes for Pacemaker's own agents",
     "pcsx.pe.read.bundles": "a bundle implies the same resources as in Pacemaker",
+    "pcsx.agents.command_unit": "the daemon itself runs the unit of a command, without the agent",
     "pcsx.shell.commands.booth": "creates the same group as pcs",
-    "pcsx.services.catalog": "a folder may have the name of its agent",
 }
 """The only modules outside a service's folder that may compare with, or use, its agent's name."""
 IMPORTING_A_SERVICE = {
-    "pcsx.services.app.config": "the daemon itself runs the unit of a command, without the agent",
     "pcsx.shell.services.hetzner.commands.membership": "setup, join and removal keep server IDs",
     "pcsx.services.job.config": "the logs and the comparison of files need the units of a job",
     "pcsx.services.job.swapping": "a command that a job runs records its stop of the service",
-    "pcsx.services.nfs.rules": "`change/review.py` lists all rules, in their order",
+    "pcsx.services.nfs.rules": "`review.py` lists all rules, in their order",
     "pcsx.services.vm.rules": "the same",
     "pcsx.services.volume.change_rules": "the same",
     "pcsx.services.vm.image_rules": "cibadmin gets no review, but must not revert a guest's disk",
     "pcsx.services.vm.agent.disks": "the daemon preloads it for that rule",
-    "pcsx.services.vm.agent.definition": "forecasts need the memory of a guest that never ran",
 }
 """The only modules of a service that the rest of pcsx may import."""
 
 
 def is_outside_services(module: str) -> bool:
-    # What the two databases share knows both, and the former paths of the agents lead to them.
-    is_former_path = re.match(r"pcsx\.agents\.bundled\.(postgresql|redis|vip|vm)\.", module)
-    return not (service_file_of(module) or is_former_path or ".services.databases" in module)
+    # What the two databases share knows both.
+    is_shared = ".services.databases" in module or package_of(module) == "catalog"
+    return not (service_file_of(module) or is_shared)
 
 
 def test_only_a_service_names_its_agents():
@@ -580,8 +540,8 @@ def test_only_the_catalog_leads_to_a_service():
 
 def test_descriptions_of_services_are_only_data():
     """Almost every process imports all of them."""
-    files = [*PACKAGE.glob("services/*/service.py")]
-    allowed = {"__future__", "collections.abc", "re", "typing", "pcsx.services.model"}
+    files = [PACKAGE / f"catalog/{name}.py" for name in SERVICES]
+    allowed = {"__future__", "collections.abc", "re", "typing", "pcsx.catalog.model"}
     for file in files:
         assert set(imports_of(file)) <= {*allowed, *map(name_of, files)}, file
 
@@ -604,6 +564,8 @@ UNTYPED_JSON = re.compile(r"""\[\s*str,\s*["']?Any["']?,?\s*\]""")
 UNTYPED_JSON_MAX = 76
 """Lower this limit when there are fewer, and never raise it."""
 FULLY_TYPED = (
+    "pcsx.common.status_model",
+    "pcsx.common.readiness_model",
     "pcsx.status",
     "pcsx.readiness",
     "pcsx.daemon.status",

@@ -15,6 +15,7 @@ from typing import Final
 from urllib.parse import unquote
 
 from pcsx.agents.bundled import FENCE_AGENTS, HELPERS, SUBSTITUTES
+from pcsx.agents.command_unit import Application, unit_name
 from pcsx.agents.locales import untranslated
 from pcsx.agents.metadata import AgentDescription
 from pcsx.agents.names import AgentName, parse_agent
@@ -29,11 +30,10 @@ from pcsx.agents.types import (
     StartRecord,
     UnitTask,
 )
+from pcsx.catalog.tables import COMMAND_AGENTS, KILL_PARAMETERS, KILLABLE_AGENTS
 from pcsx.common.fence_kinds import is_plugin, is_sbd
 from pcsx.common.lean import dataclass
 from pcsx.common.unit_names import unit_of
-from pcsx.services.app.config import Application, unit_name
-from pcsx.services.catalog import COMMAND_AGENTS, KILL_PARAMETERS, KILLABLE_AGENTS
 from pcsx.text.redact import secrets_in
 
 Pairs = tuple[tuple[str, str], ...]

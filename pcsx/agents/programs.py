@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from pcsx.agents.bundled import INTERNAL_AGENTS, TEST_AGENTS
-from pcsx.services.catalog import BUNDLED_PROGRAMS
+from pcsx.catalog.tables import BUNDLED_PROGRAMS
 
 RESOURCE_AGENTS: Final = BUNDLED_PROGRAMS | TEST_AGENTS
 """Those that users can choose."""

@@ -1,1 +1,1 @@
-"""The review that every change of the configuration passes before it is committed."""
+"""The rules and the guard with which `pcsx/review.py` reviews every change of the configuration."""

@@ -13,9 +13,9 @@ from pcsx.errors import Finding, PcsxError
 if TYPE_CHECKING:
     from pcsx.agents.metadata import AgentDescription
     from pcsx.agents.names import AgentName
+    from pcsx.common.status_model import StatusReply
     from pcsx.pe.model import Primitive, WorkingSet
     from pcsx.readiness.machine.facts import MachineFacts
-    from pcsx.status.model import StatusReply
 
 T = TypeVar("T")
 
@@ -80,6 +80,9 @@ class ReviewFacts(Protocol):
         self, nodes: Sequence[str], question: Callable[[MachineFacts], T]
     ) -> Mapping[str, T | PcsxError]:
         """Return each node's answer to *question*, or the reason why it has none."""
+
+    def advise_move(self, cib: Cib, id: str, target: str) -> str:
+        """Return what its service says about making the move of *id* possible, or ""."""
 
     def check_starts(self, cib: Cib, resources: Collection[str]) -> Precheck:
         """Return whether the nodes could start *resources* as *cib* defines them."""

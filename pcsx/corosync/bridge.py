@@ -26,7 +26,6 @@ from pathlib import Path
 from typing import Any, Final
 
 from pcsx.client import Client, Stream, decoded, watch_quorum
-from pcsx.common.group_wire import NO_ANSWER, read_arrived, send_head
 from pcsx.corosync import libqb, state_file
 from pcsx.corosync.cfg import CfgService
 from pcsx.corosync.cmap import CmapService
@@ -59,6 +58,7 @@ from pcsx.corosync.wire import (
     read_number,
 )
 from pcsx.errors import PcsxError
+from pcsx.group_wire import NO_ANSWER, read_arrived, send_head
 from pcsx.protocol import (
     HEADER,
     FenceHistory,

@@ -20,7 +20,7 @@ from pcsx.errors import PcsxError
 from pcsx.protocol import Fence, FenceHistory, GetStatus
 
 if TYPE_CHECKING:
-    from pcsx.status.model import DaemonNode, FencingCase
+    from pcsx.common.status_model import DaemonNode, FencingCase
 
 LOST_S: Final = 10.0
 """How long pcsx has to start fencing a lost node, in seconds."""

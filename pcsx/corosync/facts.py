@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 from pcsx.common.lean import dataclass
+from pcsx.common.status_model import StatusReply
 from pcsx.replies import QuorumReply
-from pcsx.status.model import StatusReply
 
 
 @dataclass(frozen=True, slots=True)

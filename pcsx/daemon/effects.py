@@ -18,10 +18,11 @@ from pcsx.agents.invoke import Host
 from pcsx.agents.types import Invocation
 from pcsx.cib.document import Cib
 from pcsx.cib.state.status import Situation
-from pcsx.common.group_wire import Arrived, Placed
 from pcsx.common.lean import dataclass
+from pcsx.common.status_model import DaemonFacts
 from pcsx.daemon.state.ledger import LedgerSnapshot
 from pcsx.daemon.state.messages import DirectRequest, Forward
+from pcsx.group_wire import Arrived, Placed
 from pcsx.readiness.partial_forecast import ForecastResult
 from pcsx.readiness.start_checks import Activity, CheckCache, WatchedProgram
 from pcsx.ring.port import (
@@ -33,7 +34,6 @@ from pcsx.ring.port import (
     Snapshot,
     ToWitness,
 )
-from pcsx.status.model import DaemonFacts
 
 
 @dataclass(frozen=True, slots=True)

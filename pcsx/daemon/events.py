@@ -12,16 +12,16 @@ from typing import Any
 from pcsx.agents.types import Exit
 from pcsx.common.fencing_hardware import FencingHardware
 from pcsx.common.lean import dataclass
+from pcsx.common.readiness_model import DiskFault
+from pcsx.common.status_model import StateReply
 from pcsx.daemon.state.ledger import Ledger
 from pcsx.errors import PcsxError
 from pcsx.pe.transition import Transition
 from pcsx.protocol import GroupSend
-from pcsx.readiness.model import DiskFault
 from pcsx.readiness.partial_forecast import ForecastResult
 from pcsx.readiness.start_checks import RoundResult
 from pcsx.ring.port import FromHeart, MachineEffect, Recovered
 from pcsx.ring.transport.frames import Boot
-from pcsx.status.model import StateReply
 from pcsx.values import Tick
 
 

@@ -20,13 +20,13 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
-from pcsx.common.group_wire import NO_ANSWER, Placed, pack_reply
 from pcsx.daemon import events
 from pcsx.daemon.effects import Effect, PackedReplies, Reply
 from pcsx.daemon.member.member import Member
 from pcsx.daemon.requests.dispatch import group_reply_callback, surely_may_send
 from pcsx.daemon.services.interface import ServiceReplyCallback
 from pcsx.daemon.state.compression import PACK_FROM
+from pcsx.group_wire import NO_ANSWER, Placed, pack_reply
 from pcsx.protocol import HEADER, GroupSend
 from pcsx.ring.codec import Malformed
 from pcsx.ring.fixed_format import DATA, ORDERED, OrderedMessage, head_of, read_data, read_ordered

@@ -15,13 +15,13 @@ Released commands and JSON call it `reserve`. This package has all of its rules,
 **Rules.** `obstacles` and `fence_readiness` decide whether the others keep quorum without a node,
 and can fence it. Their results and the reports make up `ReadinessFacts`, which the daemon sends to
 clients, after `redaction` for users with limited rights. From these, `reports` and `drift` compare
-the nodes, and `takeovers` grades each service on each standby (`assessment`). `replicas` adds what
-the instances of a replicated service report about their copies, and `local_data` the
+the nodes, and `takeovers` grades each service on each standby (`common/assessment.py`).
+`replicas` adds what a replicated service reports about its copies, and `local_data` the
 directories that a program would leave behind. `reachability` judges whether other nodes can connect
 to the `endpoints` of the services, and `reach_ratings` applies that.
 
 **Outputs.** `verdict` returns `Readiness` for the status, the metrics and the web UI. `findings`
-and `guest_memory` have the warnings that commands print.
+has the warnings that commands print.
 
 `prechecks` answers the change guard (`pcsx.change`). `known_faults` passes faults to the scheduler.
 """

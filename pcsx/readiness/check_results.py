@@ -15,6 +15,7 @@ from typing import Final
 
 from pcsx.agents.outcome import CONFIGURED, INSTALLED, last_words, outcome_of
 from pcsx.agents.types import Exit
+from pcsx.catalog.model import UNAVAILABLE, UNPROVABLE
 from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.excuses import PATH_PATTERN, Excuse, ExcuseFinder, parse_addresses
 from pcsx.readiness.machine.facts import MachineFacts
@@ -23,7 +24,6 @@ from pcsx.readiness.machine.servers import ServerTest
 from pcsx.readiness.machine.service_checks import StartCommand
 from pcsx.readiness.reports import EXCUSED, FAILED, FATAL, FAULTS, INVALID, LATE, RISKS, UNCHECKED
 from pcsx.readiness.start_checks import TIMEOUT_MS, Activity, CheckRemark, StartCheck
-from pcsx.services.model import UNAVAILABLE, UNPROVABLE
 
 _UNIMPLEMENTED: Final = 3
 _PROGRAM_PARAMETER: Final = re.compile(r"bin|exec|prog|script|daemon|httpd|cmd|command")

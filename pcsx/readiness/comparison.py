@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping
 from copy import deepcopy
 from typing import NamedTuple
 
-from pcsx.readiness.model import DiskTraits, FileTraits, StartReport, UsedPaths
+from pcsx.common.readiness_model import DiskTraits, FileTraits, StartReport, UsedPaths
 from pcsx.readiness.reports import EXCUSED, FAILED, FATAL, FAULTS, UNCHECKED
 from pcsx.readiness.start_checks import CheckRemark
 

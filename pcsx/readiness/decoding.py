@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final, TypeVar
 
-from pcsx.readiness.model import (
+from pcsx.common.readiness_model import (
     ForecastReport,
     LossForecast,
     OwnFaults,

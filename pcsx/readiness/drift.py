@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from fnmatch import fnmatchcase
 from typing import Final, NamedTuple
 
-from pcsx.readiness.model import ConfigDigests, StartReport
+from pcsx.common.readiness_model import ConfigDigests, StartReport
 from pcsx.text.listing import listed
 
 COMPARE_FILES: Final = "pcsx-compare-files"

@@ -10,18 +10,18 @@ from collections.abc import Iterable, Mapping, Sequence
 from ipaddress import ip_address
 from typing import Final
 
-from pcsx.cib.document import Cib, by_sections
-from pcsx.cib.resources.agents import virtual_ip_in
-from pcsx.common.checksums import checksum_of
-from pcsx.readiness.model import Endpoint, StartReport
-from pcsx.readiness.start_checks import StartCheck
-from pcsx.services.catalog import (
+from pcsx.catalog.tables import (
     ADDRESS_AGENTS,
     ADDRESS_MOVERS,
     DATABASE_AGENTS,
     DEFAULT_PORTS,
     VOLUME_AGENTS,
 )
+from pcsx.cib.document import Cib, by_sections
+from pcsx.cib.resources.agents import virtual_ip_in
+from pcsx.common.checksums import checksum_of
+from pcsx.common.readiness_model import Endpoint, StartReport
+from pcsx.readiness.start_checks import StartCheck
 
 CLIENTS_ONLY: Final = "pcsx-clients-only"
 """The meta attribute with the ports of a virtual IP that other nodes may not use, or `all`."""

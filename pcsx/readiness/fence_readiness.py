@@ -18,10 +18,10 @@ from datetime import UTC, datetime
 from itertools import product
 from typing import Final, NamedTuple
 
+from pcsx.common.assessment import CHECKED, Assessment, Grade, strongest, weakest
 from pcsx.common.fencing_hardware import WatchdogHealth
+from pcsx.common.readiness_model import DeviceResult, QueryResult, TargetEvidence
 from pcsx.readiness import fence_results as results
-from pcsx.readiness.assessment import CHECKED, Assessment, Grade, strongest, weakest
-from pcsx.readiness.model import DeviceResult, QueryResult, TargetEvidence
 from pcsx.readiness.watchdogs import FAULT_TEXTS, STATUS_COMMAND
 
 _CONFIG_COMMAND: Final = "pcsx stonith config"

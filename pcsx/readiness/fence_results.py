@@ -6,7 +6,7 @@ from dataclasses import field
 from typing import Final, NamedTuple
 
 from pcsx.common.lean import dataclass
-from pcsx.readiness.model import DeviceResult, QueryResult, TargetEvidence
+from pcsx.common.readiness_model import DeviceResult, QueryResult, TargetEvidence
 from pcsx.text.plain_text import one_line
 
 PASSED: Final = "passed"

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
 
+from pcsx.common.readiness_model import StartReport
 from pcsx.errors import Finding
-from pcsx.readiness.model import StartReport
 from pcsx.readiness.reports import FAULTS, INVALID, RISKS, absent_files, collect_remarks
 
 

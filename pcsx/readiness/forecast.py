@@ -17,10 +17,20 @@ from collections.abc import Collection, Mapping
 from datetime import datetime
 from typing import Final
 
+from pcsx.catalog.tables import VOLUME_AGENTS
 from pcsx.cib.document import Cib
 from pcsx.cib.objects import LocationConstraint
 from pcsx.cib.resources.health_checks import FAILS, configured
 from pcsx.cib.state.status import WILL_FAIL
+from pcsx.common.readiness_model import (
+    BarredStandby,
+    DeadLink,
+    DownService,
+    FailingStart,
+    LossForecast,
+    Stoppage,
+    TakeoverGroup,
+)
 from pcsx.pe.constraints.location import check_attribute
 from pcsx.pe.constraints.names import resolve_names
 from pcsx.pe.explain.hints import not_meant_to_run, reasons_of_idle
@@ -37,18 +47,8 @@ from pcsx.pe.simulation.whatif import inject_events, with_bans
 from pcsx.readiness.candidates import Candidates
 from pcsx.readiness.causes import FAILURES, Cause, find_cause
 from pcsx.readiness.competition import has_competing_services
-from pcsx.readiness.model import (
-    BarredStandby,
-    DeadLink,
-    DownService,
-    FailingStart,
-    LossForecast,
-    Stoppage,
-    TakeoverGroup,
-)
 from pcsx.readiness.parts import Part, is_healthy, is_stuck, list_parts, planned_node, should_run
 from pcsx.readiness.reader_fallback import attributes_after_loss
-from pcsx.services.catalog import VOLUME_AGENTS
 from pcsx.text.listing import listed
 from pcsx.values import parse_score, score_of
 

@@ -16,7 +16,7 @@ from lxml import etree
 from pcsx.cib.document import Cib
 from pcsx.cib.state.status import WILL_FAIL, NodeStateRecord
 from pcsx.common.checksums import checksum_of
-from pcsx.readiness.model import StartReport
+from pcsx.common.readiness_model import StartReport
 from pcsx.readiness.reports import KINDS, find_failing_starts
 
 _RATINGS: Final = f"status/node_state/transient_attributes//nvpair[@name='{WILL_FAIL}']"

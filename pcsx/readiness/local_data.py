@@ -13,9 +13,9 @@ from typing import Final
 
 from pcsx.cib.resources.required_data import DATA, DISPENSABLE
 from pcsx.common import problem_kinds as kinds
+from pcsx.common.assessment import Assessment, Grade
 from pcsx.common.problems import Problem, new_problem
-from pcsx.readiness.assessment import Assessment, Grade
-from pcsx.readiness.model import StartReport
+from pcsx.common.readiness_model import StartReport
 from pcsx.readiness.rounds import RESULTS_MAX
 from pcsx.readiness.start_checks import LocalDataFiles, Pairs
 from pcsx.text.listing import listed

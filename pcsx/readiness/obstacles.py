@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping
 from typing import NamedTuple
 
-from pcsx.readiness.assessment import Assessment, Grade
+from pcsx.common.assessment import Assessment, Grade
+from pcsx.common.readiness_model import LossFacts, MemberFaults, Obstacle
 from pcsx.readiness.fence_readiness import FenceGrader, FencingFacts
-from pcsx.readiness.model import LossFacts, MemberFaults, Obstacle
 from pcsx.ring.config import WITNESS
 from pcsx.ring.quorum import Voters
 from pcsx.text.listing import listed

@@ -20,10 +20,10 @@ from lxml import etree
 
 from pcsx.cib.document import Cib
 from pcsx.common.checksums import fast_checksum_of
+from pcsx.common.readiness_model import LossForecast
 from pcsx.pe.incremental.components import ResourcePartition
 from pcsx.readiness.competition import has_competing_services
 from pcsx.readiness.forecast import DOWN_MAX, IDLE_MAX, Placement, Unfit, forecast, takeover_groups
-from pcsx.readiness.model import LossForecast
 
 _NEEDS_FULL_FORECAST: Final = etree.XPath(
     "boolean(configuration//*[self::date_expression or self::bundle or self::template or self::tag"

@@ -14,11 +14,11 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 from typing import Final
 
+from pcsx.catalog.tables import ADDRESS_AGENTS
 from pcsx.cib.resources.agents import virtual_ip_in
-from pcsx.readiness.model import StartReport
+from pcsx.common.readiness_model import StartReport
 from pcsx.readiness.reports import FAULTS, INVALID, KINDS, UNCHECKED, reasons_by_place
 from pcsx.readiness.start_checks import Activity, Pairs, RoundResult, StartCheck
-from pcsx.services.catalog import ADDRESS_AGENTS
 
 RunChecks = Callable[[Sequence[StartCheck]], RoundResult]
 FRESH_MAX: Final = 3

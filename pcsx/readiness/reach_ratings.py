@@ -6,9 +6,9 @@ from collections.abc import Collection, Iterator, Mapping
 from typing import Final
 
 from pcsx.common import problem_kinds as kinds
+from pcsx.common.assessment import Assessment, Grade
 from pcsx.common.problems import Problem, new_problem
-from pcsx.readiness.assessment import Assessment, Grade
-from pcsx.readiness.model import AddressReach
+from pcsx.common.readiness_model import AddressReach
 
 _CHOICES: Final = (
     "Check the firewall. ARP moves no address on rented machines, so there choose via=none, "

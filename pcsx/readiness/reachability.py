@@ -15,7 +15,7 @@ from enum import IntEnum
 from typing import Final, NamedTuple
 
 from pcsx.common.lean import dataclass
-from pcsx.readiness.model import Endpoint, ReachState
+from pcsx.common.readiness_model import Endpoint, ReachState
 
 ANY_PORT: Final = 0
 """Stands for the address itself, if its services have no known TCP port."""

@@ -10,8 +10,7 @@ from collections.abc import Collection
 from typing import Final
 
 from pcsx.common.health import AgentHealth
-from pcsx.readiness.drift import find_drift
-from pcsx.readiness.model import (
+from pcsx.common.readiness_model import (
     AddressReach,
     DeadLink,
     DownService,
@@ -22,6 +21,7 @@ from pcsx.readiness.model import (
     StartReport,
     UncontrolledCopy,
 )
+from pcsx.readiness.drift import find_drift
 from pcsx.readiness.reports import KINDS, RISKS, UNCHECKED, empty_report
 
 _HIDDEN: Final = "only an administrator can see the reason"

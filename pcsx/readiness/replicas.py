@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 
+from pcsx.common.assessment import CHECKED, Assessment, Grade
 from pcsx.common.health import ReplicaState
-from pcsx.readiness.assessment import CHECKED, Assessment, Grade
 
 States = Mapping[str, ReplicaState]
 """The states of one primitive, by node."""

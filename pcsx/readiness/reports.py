@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping
 from typing import Final, Literal, NamedTuple
 
+from pcsx.common.readiness_model import RemarkKind, StartReport
 from pcsx.readiness.drift import find_defects, find_drift
-from pcsx.readiness.model import RemarkKind, StartReport
 from pcsx.text.listing import listed
 
 FAULTS: Final = "faults"

@@ -17,9 +17,9 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Final, Protocol, TypeVar
 
 from pcsx.common.checksums import checksum_of
+from pcsx.common.readiness_model import ConfigDigests, StartReport, UsedPaths
 from pcsx.readiness.drift import limit_listings
 from pcsx.readiness.endpoints import Listeners, find_endpoints
-from pcsx.readiness.model import ConfigDigests, StartReport, UsedPaths
 from pcsx.readiness.reports import (
     EXCUSED,
     FAILED,

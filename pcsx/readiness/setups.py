@@ -9,15 +9,15 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from typing import Final
 
+from pcsx.catalog.model import Provides
+from pcsx.catalog.tables import provided_by
 from pcsx.cib.resources.health_checks import parse
+from pcsx.common.readiness_model import ServiceSetup
 from pcsx.readiness.machine.excuses import PATH_PATTERN, ExcuseFinder
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import device_tag
 from pcsx.readiness.machine.servers import ServerConfig
-from pcsx.readiness.model import ServiceSetup
 from pcsx.readiness.start_checks import StartCheck
-from pcsx.services.catalog import provided_by
-from pcsx.services.model import Provides
 from pcsx.text.released_texts import SETUP_DEFECTS
 
 _DEFECTS_MAX: Final = 10

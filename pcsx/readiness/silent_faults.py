@@ -11,7 +11,7 @@ from typing import Final, Literal
 
 from pcsx.common import problem_kinds as kinds
 from pcsx.common.problems import Problem, new_problem
-from pcsx.readiness.model import MemberFaults
+from pcsx.common.readiness_model import MemberFaults
 from pcsx.text.listing import listed
 
 _DISK_WARNINGS: Final = {

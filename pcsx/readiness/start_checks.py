@@ -20,27 +20,27 @@ from itertools import permutations
 from typing import Final, NamedTuple
 from urllib.parse import urlsplit
 
-from pcsx.cib.document import Cib
-from pcsx.cib.resources.agents import virtual_ip_in
-from pcsx.cib.resources.health_checks import ConfiguredCheck, configured
-from pcsx.common.lean import dataclass
-from pcsx.pe.model import Node, Primitive, Role
-from pcsx.pe.read.operations import find_op, op_options
-from pcsx.pe.read.parameters import params_of
-from pcsx.pe.scores import NEVER
-from pcsx.pe.transitions.describe import inherited_meta
-from pcsx.readiness.candidates import Candidates
-from pcsx.readiness.model import CheckSeverity, FileTraits, ServiceSetup, StartReport
-from pcsx.readiness.parts import requires_failover
-from pcsx.readiness.reports import UNCHECKED, ReportedKind
-from pcsx.services.catalog import (
+from pcsx.catalog.model import Provides
+from pcsx.catalog.tables import (
     ADDRESS_AGENTS,
     AGENTS_WITH_PEERS,
     GUEST_AGENTS,
     PORT_PARAMETERS,
     provided_by,
 )
-from pcsx.services.model import Provides
+from pcsx.cib.document import Cib
+from pcsx.cib.resources.agents import virtual_ip_in
+from pcsx.cib.resources.health_checks import ConfiguredCheck, configured
+from pcsx.common.lean import dataclass
+from pcsx.common.readiness_model import CheckSeverity, FileTraits, ServiceSetup, StartReport
+from pcsx.pe.model import Node, Primitive, Role
+from pcsx.pe.read.operations import find_op, op_options
+from pcsx.pe.read.parameters import params_of
+from pcsx.pe.scores import NEVER
+from pcsx.pe.transitions.describe import inherited_meta
+from pcsx.readiness.candidates import Candidates
+from pcsx.readiness.parts import requires_failover
+from pcsx.readiness.reports import UNCHECKED, ReportedKind
 
 TIMEOUT_MS: Final = 20_000
 """The time limit for each program that a check runs."""

@@ -13,17 +13,17 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
+from pcsx.common.assessment import CHECKED, Assessment, Grade, strongest, weakest
 from pcsx.common.health import AgentHealth
-from pcsx.readiness.assessment import CHECKED, Assessment, Grade, strongest, weakest
-from pcsx.readiness.decoding import NO_FORECAST
-from pcsx.readiness.local_data import assess_local_data
-from pcsx.readiness.model import (
+from pcsx.common.readiness_model import (
     BarredStandby,
     CheckSeverity,
     ReadinessFacts,
     RemarkKind,
     TakeoverGroup,
 )
+from pcsx.readiness.decoding import NO_FORECAST
+from pcsx.readiness.local_data import assess_local_data
 from pcsx.readiness.reach_ratings import assess_reach
 from pcsx.readiness.replicas import States, assess_loss, assess_standby
 from pcsx.readiness.reports import (

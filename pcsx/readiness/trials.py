@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 
 from pcsx.common.checksums import checksum_of
-from pcsx.readiness.model import FileTraits
+from pcsx.common.readiness_model import FileTraits
 from pcsx.readiness.start_checks import Activity, StartCheck, Trial
 
 Stamp = Callable[[Sequence[str]], str]

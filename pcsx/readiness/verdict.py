@@ -23,11 +23,9 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from pcsx.common import problem_kinds as kinds
+from pcsx.common.assessment import Assessment, Grade, weakest
 from pcsx.common.problems import Problem, new_problem
-from pcsx.readiness.assessment import Assessment, Grade, weakest
-from pcsx.readiness.decoding import NO_FORECAST
-from pcsx.readiness.local_data import local_data_problems
-from pcsx.readiness.model import (
+from pcsx.common.readiness_model import (
     LossFacts,
     NodeLoss,
     NodeRating,
@@ -37,6 +35,8 @@ from pcsx.readiness.model import (
     SetupStep,
     StartReport,
 )
+from pcsx.readiness.decoding import NO_FORECAST
+from pcsx.readiness.local_data import local_data_problems
 from pcsx.readiness.reach_ratings import reach_problems
 from pcsx.readiness.reports import FAULTS, Remark, collect_remarks, is_fatal_start
 from pcsx.readiness.silent_faults import silent_problems

@@ -9,8 +9,8 @@ import contextlib
 import threading
 import time
 
+from pcsx.cib.state.sbd_report import ATTRIBUTE
 from pcsx.client import Client
-from pcsx.common.sbd_report import ATTRIBUTE
 from pcsx.errors import PcsxError
 from pcsx.protocol import FenceHistory, NodeInfo, QuorumInfo, Tool
 from pcsx.sbd.mailbox import clock_s

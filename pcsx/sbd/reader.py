@@ -19,7 +19,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Final
 
-from pcsx.common.sbd_report import ReaderReport
+from pcsx.cib.state.sbd_report import ReaderReport
 from pcsx.errors import Failed
 from pcsx.sbd.daemon_link import DaemonLink, is_daemon_running
 from pcsx.sbd.disk import DiskHeader, DiskMessage, ReaderMark, reads_needed, writes_needed

@@ -1,5 +1,5 @@
-"""Everything that pcsx knows about particular services, with one folder for each.
+"""The agents, checks and rules of particular services, with one folder for each.
 
-`model.py` defines the description of a service, and `catalog.py` lists them all. `ocf/`, `recipes/`
-and `databases/` are shared by the services. ARCHITECTURE.md explains the files of a folder.
+`pcsx/catalog/` describes the services, and `ocf/` is shared by their agents. ARCHITECTURE.md
+explains the files of a folder.
 """

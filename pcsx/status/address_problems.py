@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from pcsx.common import problem_kinds as kinds
 from pcsx.common.problems import Problem, new_problem
-from pcsx.status.model import Status
+from pcsx.common.status_model import Status
 
 
 def missing_address_advice(me: str, link: int, host: str, nodes: Sequence[str]) -> tuple[str, str]:

@@ -15,7 +15,7 @@ from pcsx.cib.state.transient import PRIVATE
 from pcsx.common import problem_kinds as kinds
 from pcsx.common.health import AgentHealth, HealthFields, checksum_of
 from pcsx.common.problems import Problem, new_problem
-from pcsx.status.model import DaemonNode, StatusPrimitive
+from pcsx.common.status_model import DaemonNode, StatusPrimitive
 from pcsx.text.json_input import json_value
 from pcsx.text.typed_json import decode
 

@@ -7,8 +7,8 @@ from typing import Final, NamedTuple
 
 from pcsx.common.problem_kinds import KINDS
 from pcsx.common.problems import Problem
+from pcsx.common.status_model import Status, leaves
 from pcsx.status.check_status import is_cut_off
-from pcsx.status.model import Status, leaves
 
 _READINESS: Final = "readiness"
 

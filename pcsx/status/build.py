@@ -16,6 +16,25 @@ from pcsx.cib.edit.moves import held_resources
 from pcsx.cib.edit.procedures import Turn, failed_drill, is_drilling, last_drill, turns
 from pcsx.cib.pacemaker.of_pacemaker import describe_fencing_doubt
 from pcsx.cib.resources.health_checks import configured
+from pcsx.common.status_model import (
+    ClusterSummary,
+    DaemonCluster,
+    DaemonFacts,
+    DaemonNode,
+    DcWait,
+    NodeDetails,
+    PrimitiveNotes,
+    PromotionWait,
+    ResourceSummary,
+    StateReply,
+    Status,
+    StatusCluster,
+    StatusFailure,
+    StatusNode,
+    StatusResource,
+    StatusTurn,
+    leaves,
+)
 from pcsx.pe.explain.hints import StopReason, is_small, not_meant_to_run
 from pcsx.pe.health.checks import is_checker
 from pcsx.pe.model import (
@@ -47,25 +66,6 @@ from pcsx.status.agent_health import add_health
 from pcsx.status.check_status import check_objects
 from pcsx.status.fencing_limits import limits_object
 from pcsx.status.guest_status import migration_objects
-from pcsx.status.model import (
-    ClusterSummary,
-    DaemonCluster,
-    DaemonFacts,
-    DaemonNode,
-    DcWait,
-    NodeDetails,
-    PrimitiveNotes,
-    PromotionWait,
-    ResourceSummary,
-    StateReply,
-    Status,
-    StatusCluster,
-    StatusFailure,
-    StatusNode,
-    StatusResource,
-    StatusTurn,
-    leaves,
-)
 from pcsx.status.pacemaker_problems import find_ignored_resources
 from pcsx.status.problems import problems
 from pcsx.status.readers import add_readers
@@ -75,7 +75,7 @@ from pcsx.status.services import add_service_health, promotion_wait
 from pcsx.status.ticket_status import ticket_objects
 
 if TYPE_CHECKING:
-    from pcsx.readiness.model import ReadinessFacts
+    from pcsx.common.readiness_model import ReadinessFacts
     from pcsx.readiness.pacemaker.facts import PacemakerForecast
 
 SCHEMA: Final = "pcsx-status/1"

@@ -17,9 +17,9 @@ from pcsx.cib.resources.health_checks import (
 )
 from pcsx.common import problem_kinds as kinds
 from pcsx.common.problems import Problem, new_problem
+from pcsx.common.status_model import StatusCheck
 from pcsx.pe.health.checks import count_failed_checks, instances_on
 from pcsx.pe.model import Node, WorkingSet
-from pcsx.status.model import StatusCheck
 
 
 def check_objects(

@@ -7,8 +7,8 @@ from typing import Final
 
 from pcsx.common import problem_kinds as kinds
 from pcsx.common.problems import Problem, new_problem
+from pcsx.common.status_model import DcWait, Status
 from pcsx.status.expected_resources import stopped_resources
-from pcsx.status.model import DcWait, Status
 from pcsx.text.listing import listed
 
 OUTAGE_S: Final = 30

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:  # `pcsx status` loads this module, and the model would slow it down
-    from pcsx.status.model import Status, StatusPrimitive, StatusResource
+    from pcsx.common.status_model import Status, StatusPrimitive, StatusResource
 
 
 def stopped_resources(value: Status) -> list[str]:

@@ -13,6 +13,7 @@ from typing import Final
 from pcsx.cib.document import Cib
 from pcsx.common import problem_kinds as kinds
 from pcsx.common.problems import Problem, new_problem
+from pcsx.common.status_model import ExtraCopy, Status, StatusPrimitive, leaves
 from pcsx.pe.assign.initial_scores import prepare_scores
 from pcsx.pe.health.checks import is_checker
 from pcsx.pe.model import Role
@@ -21,7 +22,6 @@ from pcsx.pe.probing.reprobes import ProbeTarget, probe_actions, probe_targets
 from pcsx.pe.read.working_set import read_constraints, working_set
 from pcsx.pe.recursion import deep_recursion
 from pcsx.pe.transition import GraphAction
-from pcsx.status.model import ExtraCopy, Status, StatusPrimitive, leaves
 
 SKIPPED: Final = "copies"
 """The word in `pcsx-skip-checks` that exempts a resource from the search."""

@@ -9,6 +9,7 @@ from pcsx.cib.state.status import WATCHDOG_ONLY
 from pcsx.cib.validation.unsupported_agents import reader_reports, sbd_devices, unusable_devices
 from pcsx.common import problem_kinds as kinds
 from pcsx.common.problems import Problem, new_problem
+from pcsx.common.status_model import FenceLimits, Status, leaves
 from pcsx.pe.model import Primitive, WorkingSet
 from pcsx.pe.recovery.fence_limits import (
     fencing_failures,
@@ -16,7 +17,6 @@ from pcsx.pe.recovery.fence_limits import (
     kept_out_advice,
     reason_to_spare,
 )
-from pcsx.status.model import FenceLimits, Status, leaves
 
 
 def limits_object(work: WorkingSet, cib: Cib) -> FenceLimits:

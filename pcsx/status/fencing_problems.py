@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from pcsx.catalog.tables import LOCK_MANAGERS
 from pcsx.common import problem_kinds as kinds
 from pcsx.common.problems import Problem, new_problem
+from pcsx.common.status_model import Status, StatusNode, leaves
 from pcsx.readiness.watchdogs import describe_device_fault
-from pcsx.services.catalog import LOCK_MANAGERS
 from pcsx.status.expected_resources import stopped_resources
-from pcsx.status.model import Status, StatusNode, leaves
 
 
 def fencing_setup_problems(status: Status) -> Iterator[Problem]:

@@ -8,7 +8,7 @@ from typing import Final, Literal
 
 from pcsx.common import problem_kinds as kinds
 from pcsx.common.problems import Problem, new_problem
-from pcsx.status.model import (
+from pcsx.common.status_model import (
     FailedFencing,
     FencingSummary,
     SoloNode,

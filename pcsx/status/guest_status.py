@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from pcsx.common import problem_kinds as kinds
 from pcsx.common.problems import Problem, new_problem
+from pcsx.common.status_model import StatusMigration
 from pcsx.pe.model import MigrationOutcome, Node, Primitive, WorkingSet
 from pcsx.pe.read.failed_migrations import is_stuck
-from pcsx.status.model import StatusMigration
 
 
 def migration_objects(work: WorkingSet) -> list[StatusMigration]:

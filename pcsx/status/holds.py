@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from pcsx.common import problem_kinds as kinds
 from pcsx.common.problems import Problem, new_problem
-from pcsx.status.model import HeldResource, Status, leaves
+from pcsx.common.status_model import HeldResource, Status, leaves
 from pcsx.text.listing import listed
 
 

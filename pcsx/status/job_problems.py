@@ -8,7 +8,7 @@ from datetime import datetime
 from pcsx.common import problem_kinds as kinds
 from pcsx.common.job_runs import CLOCK_TOLERANCE_S
 from pcsx.common.problems import Problem, new_problem
-from pcsx.status.model import JobStatus, Status
+from pcsx.common.status_model import JobStatus, Status
 from pcsx.text.job_texts import describe_run, format_time
 
 _KINDS = {

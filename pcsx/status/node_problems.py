@@ -7,8 +7,8 @@ from datetime import datetime
 
 from pcsx.common import problem_kinds as kinds
 from pcsx.common.problems import Problem, new_problem
+from pcsx.common.status_model import Status, StatusNode
 from pcsx.status.fencing_status import left_running_problem, unclean_problem
-from pcsx.status.model import Status, StatusNode
 from pcsx.status.resource_problems import has_stopped_services
 
 

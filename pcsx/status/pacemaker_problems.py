@@ -8,9 +8,9 @@ from typing import Final
 from pcsx.cib.pacemaker.of_pacemaker import NO_STATUS
 from pcsx.common import problem_kinds as kinds
 from pcsx.common.problems import Problem, new_problem
+from pcsx.common.status_model import Status
 from pcsx.pe.model import WorkingSet
 from pcsx.status.expected_resources import stopped_resources
-from pcsx.status.model import Status
 from pcsx.text.listing import listed
 
 _ACTIONS_MAX: Final = 8

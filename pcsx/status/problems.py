@@ -10,6 +10,7 @@ from collections.abc import Iterator, Sequence
 from pcsx.common import problem_kinds as kinds
 from pcsx.common.beside_pacemaker import describe_conflict
 from pcsx.common.problems import Problem, new_problem, order_by_cause
+from pcsx.common.status_model import AlertFault, Status, leaves
 from pcsx.status.address_problems import address_problems
 from pcsx.status.agent_health import health_problems
 from pcsx.status.check_status import check_problems
@@ -26,7 +27,6 @@ from pcsx.status.fencing_status import lone_node_problems
 from pcsx.status.guest_status import migration_problem
 from pcsx.status.holds import hold_problems
 from pcsx.status.job_problems import job_problems
-from pcsx.status.model import AlertFault, Status, leaves
 from pcsx.status.node_problems import node_problems
 from pcsx.status.pacemaker_problems import pacemaker_problems
 from pcsx.status.replica_problems import replica_problems

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from pcsx.cib.resources import readers
+from pcsx.common.status_model import StatusPrimitive
 from pcsx.pe.model import WorkingSet
-from pcsx.status.model import StatusPrimitive
 
 
 def add_readers(primitives: Iterable[StatusPrimitive], work: WorkingSet) -> None:

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+from pcsx.common.status_model import FailureOutcome
 from pcsx.pe.model import FailedOperation, OnFail, WorkingSet
 from pcsx.pe.read.index import in_order
 from pcsx.pe.read.operations import on_fail
-from pcsx.status.model import FailureOutcome
 
 
 def outcome_of_failure(work: WorkingSet, failure: FailedOperation) -> FailureOutcome:

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping
 
 from pcsx.common import problem_kinds as kinds
 from pcsx.common.problems import Problem, new_problem
-from pcsx.status.model import StatusPrimitive
+from pcsx.common.status_model import StatusPrimitive
 from pcsx.text.listing import listed
 
 

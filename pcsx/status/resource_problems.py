@@ -7,8 +7,8 @@ from typing import Final
 
 from pcsx.common import problem_kinds as kinds
 from pcsx.common.problems import Problem, new_problem
+from pcsx.common.status_model import Status, StatusFailure, StatusPrimitive, leaves
 from pcsx.pe.transition import MOVES, REPORTED
-from pcsx.status.model import Status, StatusFailure, StatusPrimitive, leaves
 from pcsx.status.services import rewrite_reason
 from pcsx.text.listing import listed
 

@@ -12,7 +12,7 @@ from typing import Final
 from pcsx.cib.edit.procedures import DRAINING, FAILED, REBOOTING, RETURNING, RUNNING
 from pcsx.common import problem_kinds as kinds
 from pcsx.common.problems import Problem, new_problem
-from pcsx.status.model import Status
+from pcsx.common.status_model import Status
 
 _ACTIVITIES: Final = {
     DRAINING: "draining",

@@ -10,20 +10,20 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final
 from urllib.parse import urlsplit
 
-from pcsx.cib.document import Cib
-from pcsx.cib.resources.health_checks import ConfiguredCheck
-from pcsx.common.job_runs import JobRecord, last_started_run, next_run_s
-from pcsx.pe.model import Primitive, Resource, WorkingSet
-from pcsx.pe.read.parameters import params_of
-from pcsx.services.catalog import (
+from pcsx.catalog.model import Provides
+from pcsx.catalog.tables import (
     ADDRESS_PARAMETERS,
     AGENTS,
     DEFAULT_PORTS,
     SCHEDULED_AGENTS,
     provided_by,
 )
-from pcsx.services.model import Provides
-from pcsx.status.model import JobStatus, ServiceDetails
+from pcsx.cib.document import Cib
+from pcsx.cib.resources.health_checks import ConfiguredCheck
+from pcsx.common.job_runs import JobRecord, last_started_run, next_run_s
+from pcsx.common.status_model import JobStatus, ServiceDetails
+from pcsx.pe.model import Primitive, Resource, WorkingSet
+from pcsx.pe.read.parameters import params_of
 from pcsx.text.plain_text import one_line
 
 _PORT_PARAMETERS: Final = {agent.type: agent.port_parameter for agent in AGENTS if agent.port}

@@ -6,12 +6,12 @@ from collections.abc import Iterable, Sequence
 from datetime import datetime
 from typing import Final
 
+from pcsx.catalog.model import parse_key
 from pcsx.cib.document import Cib
+from pcsx.common.status_model import PromotionWait, StatusPrimitive
 from pcsx.pe.model import Primitive, WorkingSet
-from pcsx.services.catalog import import_from_services
-from pcsx.services.model import parse_key
-from pcsx.status.model import PromotionWait, StatusPrimitive
-from pcsx.status.service_problems import ServiceProblems
+from pcsx.services.discovery import import_from_services
+from pcsx.services.problem_hooks import ServiceProblems
 
 _SERVICES: Final[list[ServiceProblems]] = [
     module.PROBLEMS for module in import_from_services("problems")

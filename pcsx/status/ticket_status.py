@@ -9,8 +9,8 @@ from pcsx.cib.resources.required_stops import bound_to_ticket
 from pcsx.cib.state.tickets import EXPIRES, has_expired, moment, plain_values
 from pcsx.common import problem_kinds as kinds
 from pcsx.common.problems import Problem, new_problem
+from pcsx.common.status_model import Status, StatusTicket
 from pcsx.pe.model import Primitive, Role, WorkingSet
-from pcsx.status.model import Status, StatusTicket
 from pcsx.text.listing import listed
 
 

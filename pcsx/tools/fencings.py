@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 from typing import Final
 
-from pcsx.status.model import FencingCase
+from pcsx.common.status_model import FencingCase
 from pcsx.tools.markup import element
 
 _ACTION_WORDS: Final = {"off": "turning off", "on": "turning on", "reboot": "reboot"}

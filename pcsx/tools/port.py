@@ -19,10 +19,10 @@ from pcsx.tools.exits import OK
 from pcsx.tools.markup import text_of
 
 if TYPE_CHECKING:
+    from pcsx.common.status_model import FencingCase
     from pcsx.pe.model import WorkingSet
     from pcsx.protocol import Request, RunAgent
     from pcsx.replies import AgentReply
-    from pcsx.status.model import FencingCase
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,8 +6,8 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Final
 
+from pcsx.common.status_model import FencingCase
 from pcsx.protocol import ConfirmFence, Fence, ForgetFences
-from pcsx.status.model import FencingCase
 from pcsx.tools.call import Program, ToolCall
 from pcsx.tools.device_queries import LIMIT_MS, list_targets, query_device
 from pcsx.tools.exits import NO_OUTPUT, NO_SUCH, OK, ToolError

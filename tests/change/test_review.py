@@ -7,13 +7,13 @@ from itertools import count
 import pytest
 
 from pcsx.change.intent import Intent
-from pcsx.change.review import review_change
-from pcsx.change.rules.hazards import hazards
 from pcsx.change.rules.parameters import address_findings
 from pcsx.cib.document import Cib
 from pcsx.cib.resources.left_alone import left_alone, nodes_left_alone
 from pcsx.errors import NotAuthorised
 from pcsx.protocol import Changes
+from pcsx.review import review_change
+from pcsx.services.hazards import find_service_hazards
 from pcsx.shell.core.review_facts import pending_change
 from pcsx.shell.core.run import Run
 from tests.change.support import live
@@ -178,7 +178,9 @@ def test_option_that_ends_failover_without_fencing_warns(trial_of, option: str, 
 def test_rules_know_each_agent_for_virtual_ips(agent: str):
     assert list(address_findings(agent.partition(":")[2], {"ip": "192.0.2.9/24"}))
     text = f"primitive v ocf:{agent}\n{EXPORT('a')}\ngroup g v e"
-    assert [finding.subject for finding in hazards(edited(Cib.from_bytes(EMPTY), text))] == ["e"]
+    assert [
+        finding.subject for finding in find_service_hazards(edited(Cib.from_bytes(EMPTY), text))
+    ] == ["e"]
 
 
 @pytest.mark.parametrize(

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from pcsx.change import review
+from pcsx import review
 from tests.change.every_way_in_support import FAULTS
 from tests.change.support import live
 from tests.change.verdicts_support import (

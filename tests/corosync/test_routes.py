@@ -10,11 +10,11 @@ from types import SimpleNamespace
 
 import pytest
 
-from pcsx.common.group_wire import Arrived, pack_reply
 from pcsx.corosync import libqb
 from pcsx.corosync.bridge import Bridge
 from pcsx.corosync.cpg import CpgService
 from pcsx.corosync.wire import pack_aligned, pack_name
+from pcsx.group_wire import Arrived, pack_reply
 from pcsx.protocol import HEADER
 
 NAMES = {1: "a", 2: "b", 3: "a-longer-name"}

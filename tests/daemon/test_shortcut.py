@@ -6,12 +6,12 @@ from random import Random
 
 import pytest
 
-from pcsx.common.group_wire import NO_ANSWER
 from pcsx.daemon import events, node
 from pcsx.daemon.group_shortcut import GroupShortcut
 from pcsx.daemon.member.member import Member
 from pcsx.daemon.services.interface import UNORDERED_MAX
 from pcsx.daemon.state.compression import PACK_FROM
+from pcsx.group_wire import NO_ANSWER
 from pcsx.protocol import GroupJoin, GroupLeave, GroupSend, StoreSet
 from pcsx.ring.port import FromHeart
 from pcsx.values import earlier

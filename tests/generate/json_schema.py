@@ -12,8 +12,8 @@ from itertools import pairwise
 from types import NoneType, UnionType
 from typing import Any, Literal, Union, get_args, get_origin, is_typeddict
 
+from pcsx.common.status_model import Status
 from pcsx.shell.base.envelope_model import Envelope
-from pcsx.status.model import Status
 from pcsx.text.typed_json import keys_of
 
 Schema = dict[str, Any]

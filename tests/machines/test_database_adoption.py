@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from pcsx.common.status_model import leaves
 from pcsx.services.postgresql.agent.hba import ACCESS
-from pcsx.status.model import leaves
 from tests.machines.cluster import Cluster
 from tests.machines.pages import PATIENCE_S, fenced_cluster
 from tests.machines.postgresql import ADDRESS, Database

@@ -80,7 +80,7 @@ def test_keys_backup_web_ui_and_passwords_work(cluster: Cluster):
     assert cluster.run(SCRAM_VERIFIER, "n3").startswith("SCRAM-SHA-256$")
     certificate = (
         "cd /tmp && python3 -c 'from datetime import *; from pathlib import Path; "
-        "from pcsx.web.certificate import server_context; "
+        "from pcsx.shell.web.certificate import server_context; "
         'print(server_context(Path("/tmp/web"), "n3", datetime.now(UTC))[1])\''
     )
     assert cluster.run(certificate, "n3").strip()

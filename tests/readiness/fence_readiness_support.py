@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import json
 
+from pcsx.common.readiness_model import TargetEvidence
 from pcsx.readiness.decoding import decode_fence_evidence
 from pcsx.readiness.fence_readiness import FenceDeviceFacts, FencingFacts
-from pcsx.readiness.model import TargetEvidence
 
 BMC = FenceDeviceFacts(True, (), "", False, False, True, ())
 

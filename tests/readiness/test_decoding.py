@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from pcsx.readiness.assessment import Assessment, Grade
+from pcsx.common.assessment import Assessment, Grade
 from pcsx.readiness.decoding import (
     decode_facts,
     decode_fence_evidence,

@@ -1,7 +1,7 @@
 """Which node's configuration is the reference, and what counts as a difference."""
 
+from pcsx.common.readiness_model import SourceDigest
 from pcsx.readiness.drift import find_defects, find_drift, is_accepted, limit_listings
-from pcsx.readiness.model import SourceDigest
 from pcsx.readiness.reports import empty_report
 
 

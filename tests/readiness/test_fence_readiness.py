@@ -6,8 +6,8 @@ from itertools import product
 
 import pytest
 
+from pcsx.common.assessment import Assessment, Grade
 from pcsx.common.fencing_hardware import WatchdogHealth
-from pcsx.readiness.assessment import Assessment, Grade
 from pcsx.readiness.fence_readiness import FenceGrader, PastFencing
 from tests.readiness.fence_readiness_support import BMC, evidence, fencing
 

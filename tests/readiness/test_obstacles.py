@@ -7,9 +7,9 @@ from itertools import product
 
 import pytest
 
-from pcsx.readiness.assessment import Grade
+from pcsx.common.assessment import Grade
+from pcsx.common.readiness_model import FaultyLink, LossFacts, Obstacle
 from pcsx.readiness.decoding import NO_FAULTS
-from pcsx.readiness.model import FaultyLink, LossFacts, Obstacle
 from pcsx.readiness.obstacles import LossAnalysis, RecoveryFacts
 from pcsx.ring.config import RingConfig
 from pcsx.ring.quorum import Voters

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.readiness.model import Endpoint
+from pcsx.common.readiness_model import Endpoint
 from pcsx.readiness.reachability import (
     Observations,
     ReachRecord,

@@ -7,7 +7,7 @@ from lxml import etree
 
 from pcsx.cib.edit.procedures import failed_moves, with_move_results
 from pcsx.cib.resources.health_checks import parse
-from pcsx.shell.output.metrics import _readiness_metrics
+from pcsx.shell.monitor.metrics import _readiness_metrics
 from pcsx.shell.output.readiness import table_lines
 from tests.pe.small import clone, cluster, history, operation, pairs, primitive, started
 from tests.readiness.verdict_support import STICKY, TESTED, TESTED_S, verdict

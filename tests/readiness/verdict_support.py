@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from pcsx.readiness.assessment import Assessment, Grade
+from pcsx.common.assessment import Assessment, Grade
 from pcsx.readiness.decoding import decode_facts
 from pcsx.readiness.forecast import forecast
 from pcsx.readiness.reports import empty_report, find_failing_starts

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.common.sbd_report import ATTRIBUTE, report_in
+from pcsx.cib.state.sbd_report import ATTRIBUTE, report_in
 from pcsx.errors import Failed
 from pcsx.sbd.disk import DiskMessage, SbdDisk
 from pcsx.sbd.settings import parse_settings, parse_variables, with_variables

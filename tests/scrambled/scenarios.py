@@ -19,8 +19,8 @@ import pytest
 
 from pcsx import cli
 from pcsx.protocol import GetEvents, GetState
-from pcsx.web.incidents import incidents_in, incidents_json
-from pcsx.web.overview import overview_of
+from pcsx.shell.web.incidents import incidents_in, incidents_json
+from pcsx.shell.web.overview import overview_of
 from tests.daemon.joining.setup_network import SetupNetwork
 from tests.shell.support import AGENTS
 from tests.sim.clock import START

@@ -10,9 +10,10 @@ from pathlib import Path
 import pytest
 
 from pcsx.agents.invoke import Host
-from pcsx.services import catalog
-from pcsx.services.catalog import AGENTS, SERVICES, import_from_services
-from pcsx.services.model import parse_key
+from pcsx.catalog import tables as catalog
+from pcsx.catalog.model import parse_key
+from pcsx.catalog.tables import AGENTS, SERVICES
+from pcsx.services.discovery import import_from_services
 from pcsx.shell.services.recipes.catalog import RECIPES
 
 DIRECTORY = Path(catalog.DIRECTORY)
@@ -21,7 +22,10 @@ SHELL_DIRECTORY = DIRECTORY.parent / "shell/services"
 
 def test_each_folder_is_in_the_catalog():
     folders = {file.parent.name for file in DIRECTORY.glob("*/*.py")}
-    assert folders - {"ocf"} == SERVICES.keys()
+    assert folders - {"ocf"} <= SERVICES.keys()
+
+    descriptions = {file.stem for file in DIRECTORY.parent.glob("catalog/*.py")}
+    assert descriptions - {"__init__", "model", "tables"} == SERVICES.keys()
 
     folders = {file.parent.name for file in SHELL_DIRECTORY.glob("*/*.py")}
     assert folders - {"databases", "recipes"} <= SERVICES.keys()

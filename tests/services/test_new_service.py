@@ -1,4 +1,4 @@
-"""A new service takes one folder and one line in the catalog, as ARCHITECTURE.md says."""
+"""A new service takes its own files and one line in the catalog, as ARCHITECTURE.md says."""
 
 from __future__ import annotations
 
@@ -33,19 +33,23 @@ print(json.dumps([faults, find_endpoints([vip, server], {"server": []})["vip"].p
 @pytest.fixture
 def python(tmp_path: Path):
     """Return a function that runs Python in a copy of pcsx that has the example service."""
-    services = tmp_path / "pcsx/services"
-    for folder in ("pcsx", "pcsx/services", "pcsx/shell", "pcsx/shell/services"):
+    folders = ("pcsx", "pcsx/catalog", "pcsx/services", "pcsx/shell", "pcsx/shell/services")
+    for folder in folders:
         (tmp_path / folder).mkdir()
         for entry in (ROOT / folder).iterdir():
-            is_catalog = entry == ROOT / "pcsx/services/catalog.py"
-            if entry.name not in ("services", "shell", "__pycache__") and not is_catalog:
-                (tmp_path / folder / entry.name).symlink_to(entry)
+            path = f"{folder}/{entry.name}"
+            if path not in (*folders, "pcsx/catalog/tables.py") and entry.name != "__pycache__":
+                (tmp_path / path).symlink_to(entry)
 
+    example = ROOT / "tests/services/example"
     (tmp_path / "tests").symlink_to(ROOT / "tests")
-    for folder in (services, tmp_path / "pcsx/shell/services"):
-        (folder / "example").symlink_to(ROOT / "tests/services/example")
-    catalog = (ROOT / "pcsx/services/catalog.py").read_text()
-    (services / "catalog.py").write_text(catalog.replace('"stock",', '"stock", "example",'))
+    (tmp_path / "pcsx/catalog/example.py").symlink_to(example / "service.py")
+    for folder in ("pcsx/services", "pcsx/shell/services"):
+        (tmp_path / folder / "example").symlink_to(example)
+    tables = (ROOT / "pcsx/catalog/tables.py").read_text()
+    (tmp_path / "pcsx/catalog/tables.py").write_text(
+        tables.replace('"stock",', '"stock", "example",')
+    )
 
     def run(*arguments: str) -> subprocess.CompletedProcess[str]:
         environment = os.environ | {"PCSX_STATE": str(tmp_path / "state")}

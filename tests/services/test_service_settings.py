@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.readiness.machine import agents
 from pcsx.readiness.start_checks import StartCheck
+from pcsx.services import checks as agents
 from pcsx.services.drbd import database_unit
 from tests.services.recipes import disk_recipes_support as disks
 from tests.services.recipes import replicated_recipes_support as replicated

@@ -26,7 +26,6 @@ from pcsx.cib.changes.replica import Replica
 from pcsx.cib.document import Cib
 from pcsx.cib.new_cluster import first_document
 from pcsx.common.fencing_hardware import FencingHardware
-from pcsx.common.group_wire import pack_reply, read_reply
 from pcsx.common.releases import OLDEST_LEVEL
 from pcsx.daemon import effects as out
 from pcsx.daemon import events
@@ -39,6 +38,7 @@ from pcsx.daemon.remote.credentials import RemoteCredentials
 from pcsx.daemon.remote.node_side.remote_node import RemoteNode
 from pcsx.daemon.state.ledger import Ledger
 from pcsx.errors import PcsxError
+from pcsx.group_wire import pack_reply, read_reply
 from pcsx.pe.explain.brief import brief
 from pcsx.pe.probing.reprobes import unmanaged_scopes
 from pcsx.pe.read.working_set import working_set

@@ -10,11 +10,11 @@ from jsonschema import Draft202012Validator
 
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import procedures
+from pcsx.common.status_model import Status, StatusReply
 from pcsx.daemon import events
 from pcsx.protocol import GetState, GetStatus
 from pcsx.shell.base.envelope import add_result, new_envelope
 from pcsx.status.build import status_object
-from pcsx.status.model import Status, StatusReply
 from pcsx.text.typed_json import decode
 from tests.generate import ROOT, STATUS_SCHEMA
 from tests.pe.assign.network_checks_support import checked

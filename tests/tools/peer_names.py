@@ -10,7 +10,7 @@ import pytest
 from lxml import etree
 
 from pcsx import cli
-from pcsx.tools.main import main
+from pcsx.tool_main import main
 from tests.shell.support import Ran
 
 

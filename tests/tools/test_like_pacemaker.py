@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from lxml import etree
 
-from pcsx.tools.main import main
+from pcsx.tool_main import main
 from tests.tools.calls import ON_FILE, Compared, calls_of
 from tests.tools.like_pacemaker_support import SCHEMA, plain, schema
 from tests.tools.sample import SAMPLE

@@ -13,7 +13,7 @@ import pytest
 from lxml import etree
 
 from pcsx.shell.foreign import crm_words
-from pcsx.tools.main import main
+from pcsx.tool_main import main
 from tests import waiting
 from tests.pe import small
 from tests.shell.advised_commands_support import wrong_with
@@ -320,7 +320,7 @@ def test_crm_mon_in_the_background_writes_the_state_again_and_again(file: Shell,
     page = tmp_path / "page.html"
     pid = tmp_path / "pid"
     words = ["crm_mon", "-p", str(pid), "-d", "-i", "50ms", "-r", "-h", str(page)]
-    subprocess.run([sys.executable, "-m", "pcsx.tools.main", *words], check=True, timeout=60)
+    subprocess.run([sys.executable, "-m", "pcsx.tool_main", *words], check=True, timeout=60)
     try:
         waiting.until(lambda: page.exists() and "Group: g" in page.read_text(), 30, "the page")
         file.path.unlink()

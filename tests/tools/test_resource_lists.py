@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from pcsx.tools.main import main
+from pcsx.tool_main import main
 from tests.pe import small
 
 CONSTRAINTS = """

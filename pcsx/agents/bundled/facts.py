@@ -213,7 +213,7 @@ def inspect(request: str) -> object:
     _make_pcsx_importable()
     from importlib import import_module
 
-    from pcsx.services.catalog import SERVICES
+    from pcsx.catalog.tables import SERVICES
 
     folder, _, argument = request.partition(" ")
     if folder not in SERVICES:
@@ -227,7 +227,7 @@ def inspect(request: str) -> object:
 def _find_service_query(name: str) -> tuple[str, ...] | None:
     """Return the command *name* from the services' descriptions, which most calls do not need."""
     _make_pcsx_importable()
-    from pcsx.services.catalog import SERVICE_QUERIES
+    from pcsx.catalog.tables import SERVICE_QUERIES
 
     return SERVICE_QUERIES.get(name)
 

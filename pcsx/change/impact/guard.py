@@ -85,9 +85,8 @@ def _with_advice(finding: Finding, change: PendingChange, target: str) -> Findin
     """Return the refusal *finding* with what its service says about making the move possible."""
     if finding.severity is not Severity.ERROR:
         return finding
-    from pcsx.status.services import advise_move
 
-    advice = advise_move(change.base, change.facts.wall, finding.subject, target)
+    advice = change.facts.advise_move(change.base, finding.subject, target)
     return replace(finding, hint=f"Nothing was changed. {advice}") if advice else finding
 
 

@@ -20,6 +20,7 @@ from datetime import datetime
 from itertools import chain
 from typing import Final, NamedTuple
 
+from pcsx.catalog.tables import ADDRESS_MOVERS, FOUNDER_PARAMETERS
 from pcsx.change.impact.lost_slots import SlotLoss, find_slot_losses
 from pcsx.change.impact.rehearsal import (
     Place,
@@ -46,7 +47,6 @@ from pcsx.pe.simulation.injections import InjectedEvents
 from pcsx.readiness.causes import find_cause
 from pcsx.readiness.parts import requires_failover
 from pcsx.readiness.replicas import can_take_over, count_needed, find_uncounted
-from pcsx.services.catalog import ADDRESS_MOVERS, FOUNDER_PARAMETERS
 from pcsx.text.listing import listed
 from pcsx.values import parse_score
 

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from pcsx.change.impact.rehearsal import Place, StartFault
-from pcsx.readiness.assessment import Grade
-from pcsx.readiness.model import ReadinessFacts
+from pcsx.common.assessment import Grade
+from pcsx.common.readiness_model import ReadinessFacts
 from pcsx.readiness.reports import FAULTS, LATE, is_fatal_start, reasons_by_place
 from pcsx.readiness.takeovers import TakeoverTable
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterator, Set
 from typing import TYPE_CHECKING
 
+from pcsx.catalog.tables import GUEST_AGENTS
 from pcsx.change.facts import PendingChange, active_instances
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import read
@@ -13,7 +14,6 @@ from pcsx.cib.properties.cluster_options import cluster_options
 from pcsx.cib.resources.drbd_fences import fences_of, with_fences_of
 from pcsx.cib.resources.left_alone import left_alone
 from pcsx.errors import Finding
-from pcsx.services.catalog import GUEST_AGENTS
 from pcsx.text.listing import listed
 
 if TYPE_CHECKING:

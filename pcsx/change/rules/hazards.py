@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from typing import TYPE_CHECKING, Final
 
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.read import node_names
 from pcsx.cib.resources.resource_structure import promotables
 from pcsx.errors import Finding
-from pcsx.services.catalog import import_from_services
 from pcsx.values import parse_bool, parse_duration_ms
 
 if TYPE_CHECKING:
@@ -28,9 +27,6 @@ _BUILT_IN_ATTRIBUTES: Final = (
     "#role",
     "#ra-version",
 )
-_SERVICE_HAZARDS: Final[list[Callable[[Cib], Iterator[tuple[str, str]]]]] = [
-    module.find_hazards for module in import_from_services("hazards")
-]
 
 
 def hazards(cib: Cib) -> Iterator[Finding]:
@@ -41,7 +37,6 @@ def hazards(cib: Cib) -> Iterator[Finding]:
         *_node_flags(cib),
         *_rule_typos(cib),
         *_impossible_orders(cib),
-        *(hazard for find in _SERVICE_HAZARDS for hazard in find(cib)),
     ):
         yield Finding.warning("hazard", subject, text)
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 
 from pcsx.change.facts import PendingChange, active_instances
@@ -24,15 +24,17 @@ _REFUSED = ("hazard", "meta-unknown")
 """The mistakes that need `--force`. Their harm shows only in the next failure."""
 
 
-def check_mistakes(change: PendingChange) -> Iterator[Finding]:
+def check_mistakes(
+    change: PendingChange, find: Callable[[Cib], list[Finding]]
+) -> Iterator[Finding]:
     """Yield the mistakes that *change* introduces. Those that were already there refuse nothing."""
-    mistakes = list(find_mistakes(change.new))
+    mistakes = find(change.new)
     if not mistakes:
         return
 
     # An undo must bring back what was there, and a deletion may leave a rule without its node.
     may_refuse = change.origin is not Origin.HISTORY and Intent.DELETES not in change.intent
-    for mistake in added_findings(find_mistakes(change.base), mistakes):
+    for mistake in added_findings(find(change.base), mistakes):
         if mistake.code in _REFUSED and may_refuse:
             yield replace(mistake, severity=Severity.ERROR, force=mistake.code)
         else:

@@ -8,8 +8,8 @@ from typing import Final
 
 from pcsx.agents.metadata import AgentDescription
 from pcsx.agents.names import AgentName
+from pcsx.catalog.tables import ADDRESS_AGENTS
 from pcsx.errors import Finding, did_you_mean
-from pcsx.services.catalog import ADDRESS_AGENTS
 
 _ADDRESS_PARAMETERS: Final = (
     "ip",

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
+from pcsx.catalog.tables import DATABASE_AGENTS, GUEST_AGENTS
 from pcsx.change.facts import PendingChange
 from pcsx.cib.edit import read
 from pcsx.errors import Finding
-from pcsx.services.catalog import DATABASE_AGENTS, GUEST_AGENTS
 
 _PROTECTIONS: Final = ("encryption", "persistence")
 _LEVEL: Final = 8

@@ -27,8 +27,8 @@ from pcsx.cib.resources.virtual_ips import (
 from pcsx.errors import Finding, NotAuthorised, PcsxError, Severity
 
 if TYPE_CHECKING:
+    from pcsx.common.status_model import DaemonNode
     from pcsx.readiness.machine.facts import InterfaceAddress
-    from pcsx.status.model import DaemonNode
 
 KEEPALIVED_GUIDE: Final = 'See "Migrate from keepalived" in the manual (docs/migrate/keepalived.md)'
 _ROUTE_NODES_MAX: Final = 3

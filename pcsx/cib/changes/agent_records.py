@@ -12,8 +12,8 @@ from typing import Final
 
 from lxml import etree
 
+from pcsx.catalog.tables import AGENTS, AGENTS_WITH_PROTECTED_RECORDS, SERVICES
 from pcsx.cib.elements import RESOURCES
-from pcsx.services.catalog import AGENTS, AGENTS_WITH_PROTECTED_RECORDS, SERVICES
 
 DATABASE_SET: Final = "pcsx-postgresql"
 """The id of the property set in which `ocf:pcsx:postgresql` keeps its records."""

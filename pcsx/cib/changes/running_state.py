@@ -28,6 +28,7 @@ from typing import Final, NamedTuple
 
 from lxml import etree
 
+from pcsx.catalog.tables import RECORD_PREFIXES
 from pcsx.cib.changes.agent_records import DATABASE_SET, RecordOwners
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import nodes, procedures
@@ -41,7 +42,6 @@ from pcsx.cib.state import tickets
 from pcsx.cib.state.status import placed
 from pcsx.common.lean import dataclass
 from pcsx.common.watchdog_tests import LAST_TEST
-from pcsx.services.catalog import RECORD_PREFIXES
 
 CLUSTER_FACTS: Final = frozenset(
     (

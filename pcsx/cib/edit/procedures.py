@@ -19,7 +19,7 @@ from pcsx.cib.edit.tree import Element, edited, free_id, section
 from pcsx.common.watchdog_tests import LAST_TEST, WatchdogTest
 
 if TYPE_CHECKING:
-    from pcsx.status.model import FailedDrill, PassedDrill
+    from pcsx.common.status_model import FailedDrill, PassedDrill
 
 DISRUPTION_LOCK: Final = "pcsx-upkeep"
 TURN: Final = "pcsx-rolling"

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from pcsx.catalog.tables import ADDRESS_AGENTS, SUCCESSORS
 from pcsx.cib.document import Cib, by_sections
-from pcsx.services.catalog import ADDRESS_AGENTS, SUCCESSORS
 
 
 def virtual_ip_in(params: Mapping[str, str]) -> str:

@@ -13,12 +13,12 @@ from typing import Final, NamedTuple
 
 from lxml import etree
 
+from pcsx.catalog.tables import STATEFUL_TYPES
 from pcsx.cib.document import Cib, by_sections
 from pcsx.cib.resources.exclusive import possible_meta_values
 from pcsx.cib.resources.health_checks import CHECKER
 from pcsx.cib.resources.required_stops import colocated_steps
 from pcsx.cib.resources.stop_order import reachable, stop_orders
-from pcsx.services.catalog import STATEFUL_TYPES
 from pcsx.values import parse_bool
 
 _STATEFUL_AGENT: Final = re.compile(

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Set
 
+from pcsx.catalog.tables import NAMING_AGENTS
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.read import agent_of, every_parameter
 from pcsx.cib.state.history_names import bundle_replica_ids
-from pcsx.services.catalog import NAMING_AGENTS
 
 
 def service_ids(cib: Cib) -> set[str]:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Final
 
+from pcsx.catalog.tables import COMMAND_AGENTS, CONTAINER_AGENTS, SCHEDULED_AGENTS
 from pcsx.cib.document import Cib, by_sections
 from pcsx.cib.resources.left_alone import meta_values
-from pcsx.services.catalog import COMMAND_AGENTS, CONTAINER_AGENTS, SCHEDULED_AGENTS
 
 DATA: Final = "pcsx-data"
 """The meta attribute that says what a program's local files are worth.

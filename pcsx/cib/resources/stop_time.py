@@ -15,13 +15,13 @@ from typing import Final
 
 from lxml import etree
 
+from pcsx.catalog.tables import LOCK_MANAGERS
 from pcsx.cib.document import Cib, by_sections
 from pcsx.cib.evaluate import duration_ms_of
 from pcsx.cib.properties.cluster_options import QuorumPolicy, cluster_options
 from pcsx.cib.resources.removals import Removal
 from pcsx.cib.resources.stop_order import reachable, stop_orders
 from pcsx.common.lean import dataclass
-from pcsx.services.catalog import LOCK_MANAGERS
 from pcsx.values import parse_bool, parse_duration_ms, whole_number_of
 
 DEFAULT_STOP_MS: Final = 20_000

@@ -9,10 +9,10 @@ from dataclasses import replace
 from ipaddress import IPv6Address, ip_address
 from typing import Final, NamedTuple
 
+from pcsx.catalog.tables import ADDRESS_PARAMETERS
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.read import agents_everywhere, every_parameter, node_names
 from pcsx.errors import Finding, Refused
-from pcsx.services.catalog import ADDRESS_PARAMETERS
 from pcsx.values import count_of
 
 _DEVICE_PARAMETERS: Final = ("ip", "ipaddr", "host", "hostname", "url", "address")

@@ -5,7 +5,7 @@ the parameters of other resources. They can write node attributes, properties th
 options, some values of their own resources, and bans of those resources. None of this lets them run
 a program on another machine or influence the failover of another resource (`controls.py`).
 
-Some bundled agents need more, which their descriptions state (`services/model.py`). A remote node
+Some bundled agents need more, which their descriptions state (`catalog/model.py`). A remote node
 gets that while it runs such an agent. With ACLs enabled, only a role can grant it.
 """
 
@@ -17,6 +17,8 @@ from typing import Final
 
 from lxml import etree
 
+from pcsx.catalog.model import AgentKey
+from pcsx.catalog.tables import CREDENTIALS_DEVICES, UPDATED_PARAMETERS
 from pcsx.cib.document import Cib
 from pcsx.cib.elements import RESOURCES
 from pcsx.cib.properties.cluster_options import cluster_options
@@ -31,8 +33,6 @@ from pcsx.cib.security.controls import (
     Controls,
 )
 from pcsx.cib.security.subject import AskingNode
-from pcsx.services.catalog import CREDENTIALS_DEVICES, UPDATED_PARAMETERS
-from pcsx.services.model import AgentKey
 from pcsx.text.redact import secrets_in
 
 COMMAND_LINE: Final = frozenset(("options", "run-command"))

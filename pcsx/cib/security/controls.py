@@ -12,9 +12,7 @@ from typing import Final
 
 from lxml import etree
 
-from pcsx.cib.changes.agent_records import RecordOwners
-from pcsx.cib.elements import RESOURCES
-from pcsx.services.catalog import (
+from pcsx.catalog.tables import (
     ADDRESS_MOVERS,
     COMMAND_AGENTS,
     CONTAINER_AGENTS,
@@ -22,6 +20,8 @@ from pcsx.services.catalog import (
     SCHEDULED_AGENTS,
     VOLUME_AGENTS,
 )
+from pcsx.cib.changes.agent_records import RecordOwners
+from pcsx.cib.elements import RESOURCES
 
 OWN_PREFIX: Final = "pcsx-"
 """Prefix of the names and set ids in which pcsx keeps its own state."""

@@ -21,7 +21,7 @@ from pcsx.errors import Finding, Refused
 from pcsx.values import parse_bool, parse_count
 
 if TYPE_CHECKING:
-    from pcsx.status.model import StatusTicket
+    from pcsx.common.status_model import StatusTicket
 
 State = Mapping[str, str]
 Pairs = tuple[tuple[str, str], ...]

@@ -20,6 +20,7 @@ from typing import Any, Final, NamedTuple
 
 from lxml import etree
 
+from pcsx.catalog.tables import LOCK_MANAGERS
 from pcsx.cib.alerting.bundled_alerts import check_bundled_alerts
 from pcsx.cib.document import SECTIONS, Cib, canonical
 from pcsx.cib.elements import CONSTRAINTS, ELEMENTS, REFERENCES, RESOURCES
@@ -42,7 +43,6 @@ from pcsx.cib.validation.property_checks import check_settings
 from pcsx.cib.validation.touched import ChangedElement
 from pcsx.cib.validation.unsupported_agents import limitation_of_resource
 from pcsx.errors import Finding, Severity
-from pcsx.services.catalog import LOCK_MANAGERS
 from pcsx.values import RoleName, parse_bool, parse_duration_ms, parse_role, parse_score
 
 VALUE_MAX: Final = 120 << 10

@@ -11,9 +11,9 @@ from lxml import etree
 
 from pcsx.cib.document import Cib
 from pcsx.cib.properties.attributes import transient_attributes
+from pcsx.cib.state.sbd_report import ReaderReport, report_in
 from pcsx.common.fence_kinds import is_plugin, is_sbd
 from pcsx.common.lean import dataclass
-from pcsx.common.sbd_report import ReaderReport, report_in
 from pcsx.errors import Finding
 
 _CLVMD: Final = (

@@ -15,6 +15,7 @@ from typing import Final
 from pcsx.common.history_model import EventTask
 from pcsx.common.problem_kinds import STATUS_UNKNOWN
 from pcsx.common.problems import Problem, new_problem
+from pcsx.common.status_model import Status
 from pcsx.daemon.alerts.alert_delivery import AlertDelivery
 from pcsx.daemon.alerts.alert_events import AlertEvents
 from pcsx.daemon.alerts.incident_downtime import with_downtime
@@ -31,7 +32,6 @@ from pcsx.daemon.state.event_history import REPEAT_MS, HistoryEvent
 from pcsx.daemon.state.incidents import IncidentComposed
 from pcsx.daemon.state.node_states import SHUTDOWN
 from pcsx.ring.port import Proposed
-from pcsx.status.model import Status
 from pcsx.values import Now
 
 CHECK_MS: Final = 1000

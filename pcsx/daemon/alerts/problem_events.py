@@ -18,6 +18,7 @@ from itertools import chain
 from typing import Final
 
 from pcsx.common.history_model import EventKind, EventTask
+from pcsx.common.status_model import DaemonFacts, Status
 from pcsx.daemon.alerts.alert_events import AlertEvents
 from pcsx.daemon.border import reading_input
 from pcsx.daemon.effects import ComputeStatus, Effect
@@ -42,7 +43,6 @@ from pcsx.daemon.state.job_records import JobRecordSwapped
 from pcsx.errors import PcsxError
 from pcsx.ring import port
 from pcsx.status.alarms import Alarm, alarms_of, undecided_subjects
-from pcsx.status.model import DaemonFacts, Status
 from pcsx.values import Now
 
 CHECK_MS: Final = 5000

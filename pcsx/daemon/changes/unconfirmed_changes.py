@@ -22,6 +22,7 @@ from pcsx.cib.changes.authors import VERIFIED, is_holder
 from pcsx.cib.changes.replica import Change, ChangeCommitted, Proposal, propose
 from pcsx.cib.edit.procedures import DRILL_PREFIX, has_drill_bans, is_drilling
 from pcsx.cib.security.subject import Subject
+from pcsx.common.status_model import PendingUndo
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.ports.part import (
     BecameLeader,
@@ -40,7 +41,6 @@ from pcsx.daemon.state.timers import Timer, Timers
 from pcsx.errors import Conflict, PcsxError
 from pcsx.protocol import Cleanup, Request
 from pcsx.ring.port import Note, Proposed, Regular
-from pcsx.status.model import PendingUndo
 from pcsx.text.released_texts import AUTOMATIC_UNDO
 from pcsx.values import Now
 

@@ -16,6 +16,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
+from pcsx.catalog.tables import GUEST_AGENTS, SUCCESSORS
+from pcsx.common.status_model import DcWait
 from pcsx.daemon.controller.admissions import Admissions
 from pcsx.daemon.controller.awaited_nodes import AwaitedNodes
 from pcsx.daemon.controller.fencing_cases import FencingCases
@@ -62,9 +64,7 @@ from pcsx.pe.probing.unknown import with_safe_orders
 from pcsx.pe.transition import ActionKind, GraphAction, Transition
 from pcsx.pe.transitions.run import busy_with
 from pcsx.ring.port import Note, Priority
-from pcsx.services.catalog import GUEST_AGENTS, SUCCESSORS
 from pcsx.status.dc_waits import describe_waits, fencing_wait, plain_wait
-from pcsx.status.model import DcWait
 from pcsx.values import Now, Tick
 
 

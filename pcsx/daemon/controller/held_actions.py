@@ -14,6 +14,7 @@ from typing import Final
 from pcsx.agents.outcome import NOT_RUNNING
 from pcsx.cib.state.transient import PRIVATE
 from pcsx.common.lean import dataclass
+from pcsx.common.status_model import HeldResource
 from pcsx.daemon.controller.claim_evidence import ClaimEvidence
 from pcsx.daemon.controller.hold_probes import HoldProbe, probes_for
 from pcsx.daemon.controller.orders import order_of
@@ -26,7 +27,6 @@ from pcsx.pe.probing.reprobe_scopes import PURPOSE, RECONNECTS, REPROBE
 from pcsx.pe.transition import GraphAction
 from pcsx.ring.port import Note, Priority
 from pcsx.status.holds import describe_hold
-from pcsx.status.model import HeldResource
 from pcsx.text.json_input import json_value
 from pcsx.text.typed_json import decode
 from pcsx.values import Now

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final, NamedTuple
 
+from pcsx.common.status_model import DcWait
 from pcsx.pe.transition import GraphAction
 from pcsx.status.dc_waits import operation_wait
-from pcsx.status.model import DcWait
 
 SLOW_MS: Final = 3000
 """`pcsx status` reports a wait for operations that take longer than this, in ms."""

@@ -49,6 +49,14 @@ from pcsx.agents.outcome import (
     plain,
 )
 from pcsx.agents.types import Exit, Invocation, OperationStatus, Outcome, StartRecord
+from pcsx.catalog.model import EXTRA_COPY
+from pcsx.catalog.tables import (
+    ADDRESS_AGENTS,
+    KILLED_COPY_AGENTS,
+    LOCK_MANAGERS,
+    SELF_LIMITING_AGENTS,
+    VOLUME_AGENTS,
+)
 from pcsx.cib.nodes.fencing import WATCHDOG_AGENT
 from pcsx.cib.resources.agents import ALL, is_successor
 from pcsx.common.lean import dataclass
@@ -85,14 +93,6 @@ from pcsx.daemon.state.records import STARTS, ActionOrder, OpRecord, OrderId
 from pcsx.pe.probing.reprobe_scopes import PARTING, PURPOSE, SEARCH
 from pcsx.pe.transition import MOVES
 from pcsx.ring.port import Note, Priority
-from pcsx.services.catalog import (
-    ADDRESS_AGENTS,
-    KILLED_COPY_AGENTS,
-    LOCK_MANAGERS,
-    SELF_LIMITING_AGENTS,
-    VOLUME_AGENTS,
-)
-from pcsx.services.model import EXTRA_COPY
 from pcsx.values import Now, Tick, count_of, earlier, parse_bool
 
 __all__ = [

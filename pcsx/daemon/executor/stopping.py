@@ -11,10 +11,10 @@ from collections.abc import Callable, Collection, Mapping
 from dataclasses import replace
 
 from pcsx.agents.invoke import is_killable
+from pcsx.catalog.tables import ADDRESS_AGENTS, VOLUME_AGENTS
 from pcsx.daemon.executor.port import StopAll
 from pcsx.daemon.state.lease_times import GRACE_MS
 from pcsx.daemon.state.records import ActionOrder
-from pcsx.services.catalog import ADDRESS_AGENTS, VOLUME_AGENTS
 from pcsx.values import earlier
 
 

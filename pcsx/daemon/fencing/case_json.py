@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from pcsx.common.status_model import FencingCase
 from pcsx.daemon.fencing.lease_cases import LeaseCases, is_expired_lease
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.ledger import Fencing
-from pcsx.status.model import FencingCase
 
 
 def fencing_of(case: Fencing, cluster_state: ClusterState) -> FencingCase:

@@ -16,7 +16,7 @@ from typing import Final
 
 from pcsx.agents import bundled
 from pcsx.agents.types import Invocation
-from pcsx.services.catalog import PRELOADED_MODULES
+from pcsx.catalog.tables import PRELOADED_MODULES
 from pcsx.system.memory_file import memory_file
 
 _DIRECTORY: Final = Path(bundled.__file__).parent

@@ -12,13 +12,13 @@ import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Final
 
+from pcsx.common.readiness_model import ConfigDigests, SourceDigest
 from pcsx.readiness.drift import IGNORE_FILES, is_accepted
 from pcsx.readiness.machine.config_sources import (
     VOLATILE_DIRECTORIES,
     can_be_configuration,
     listed_in_meta,
 )
-from pcsx.readiness.model import ConfigDigests, SourceDigest
 from pcsx.readiness.start_checks import StartCheck
 from pcsx.text.plain_text import one_line
 

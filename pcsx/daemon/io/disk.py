@@ -31,9 +31,9 @@ from pathlib import Path
 from queue import SimpleQueue
 from typing import Final
 
+from pcsx.common.readiness_model import DiskFault
 from pcsx.daemon.state.lost_snapshot import has_same_peers, placeholder_snapshot
 from pcsx.errors import Failed
-from pcsx.readiness.model import DiskFault
 from pcsx.ring.config import RingConfig
 from pcsx.ring.log import wal
 from pcsx.ring.port import (

@@ -3,7 +3,7 @@
 The kernel identifies each client. Connections and memory are limited per user. Root has a quota of
 its own, so that other users cannot lock out the agents, which run as root.
 
-A request is JSON, or a process group message in binary form (`common/group_wire.py`). The user name
+A request is JSON, or a process group message in binary form (`group_wire.py`). The user name
 of a client other than root is looked up in a thread, and its requests stay unparsed until then. A
 client that disconnects in the meantime remains registered for up to `LOOK_UP_S`, so that what it
 has sent is still handled.
@@ -25,12 +25,12 @@ import threading
 from collections.abc import Callable, Mapping
 from typing import Final
 
-from pcsx.common.group_wire import Arrived, Placed, is_json, pack_reply, read_send
 from pcsx.daemon.events import Caller, ClientGone, Requested
 from pcsx.daemon.io.file_acl import allow_user
 from pcsx.daemon.io.journal import line
 from pcsx.daemon.requests.as_user import unwrap_request
 from pcsx.errors import Failed
+from pcsx.group_wire import Arrived, Placed, is_json, pack_reply, read_send
 from pcsx.protocol import HEADER, MAX_MESSAGE
 from pcsx.ring.port import Priority
 from pcsx.text.json_input import check_json, memory_of, unchecked_json

@@ -21,17 +21,18 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from pcsx.agents.invoke import unit_of_resource
+from pcsx.catalog.tables import CONTAINER_AGENTS, SCHEDULED_AGENTS, WEB_SERVERS
+from pcsx.common.readiness_model import StartReport
 from pcsx.daemon.io.configured_paths import find_configured_paths
 from pcsx.errors import PcsxError
 from pcsx.readiness.local_data import can_hold, is_data_dispensable, list_directories
-from pcsx.readiness.machine import agents, data_files
+from pcsx.readiness.machine import data_files
 from pcsx.readiness.machine.config_sources import sources_by_name
 from pcsx.readiness.machine.data_files import FileSystems, parse_mounts
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import is_within
-from pcsx.readiness.model import StartReport
 from pcsx.readiness.start_checks import Activity, LocalDataFiles, StartCheck, WatchedProgram
-from pcsx.services.catalog import CONTAINER_AGENTS, SCHEDULED_AGENTS, WEB_SERVERS
+from pcsx.services import checks as agents
 
 PROCESSES_MAX: Final = 32
 DESCRIPTORS_MAX: Final = 1024

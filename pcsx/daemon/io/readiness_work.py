@@ -17,6 +17,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Final, TypeVar
 
+from pcsx.catalog.tables import CONTAINER_AGENTS
 from pcsx.cib.alerting.alerts import alert_recipients
 from pcsx.daemon.border import reading_input
 from pcsx.daemon.effects import CheckStarts, Forecast, SearchLocalData
@@ -29,7 +30,6 @@ from pcsx.errors import Failed, PcsxError
 from pcsx.readiness.partial_forecast import ForecastResult, update_forecast
 from pcsx.readiness.prechecks import run_precheck
 from pcsx.readiness.start_checks import CheckCache, RoundResult, StartCheck, start_checks
-from pcsx.services.catalog import CONTAINER_AGENTS
 from pcsx.system.realtime import die_with_parent
 from pcsx.tools.local.limits import result_of, start_child, wait_for_child
 from pcsx.tools.local.local_facts import facts_of_host

@@ -19,13 +19,16 @@ from dataclasses import replace
 from functools import cache, partial
 from typing import Final
 
+from pcsx.agents.command_unit import Application, unit_name
 from pcsx.agents.invoke import Call, Host, hidden_values, invocation_of, metadata_invocation
 from pcsx.agents.locales import untranslated
 from pcsx.agents.metadata import AgentDescription, parse_metadata
 from pcsx.agents.names import AgentName
 from pcsx.agents.outcome import INSTALLED
 from pcsx.agents.types import Invocation, Outcome
+from pcsx.catalog.tables import ADDRESS_AGENTS, ADDRESS_MOVERS, COMMAND_AGENTS, SCHEDULED_AGENTS
 from pcsx.common.checksums import fast_checksum_of
+from pcsx.common.readiness_model import CheckSeverity, ConfigDigests, ServiceSetup, UsedPaths
 from pcsx.daemon.io.children import with_secrets
 from pcsx.daemon.io.config_digests import ConfigReader
 from pcsx.daemon.io.service_setup import check_key_pair, has_expired, is_run_directory_full
@@ -43,14 +46,13 @@ from pcsx.readiness.check_results import (
     output_of,
 )
 from pcsx.readiness.drift import COMPARE_FILES
-from pcsx.readiness.machine import agents, config_sources, needs
+from pcsx.readiness.machine import config_sources, needs
 from pcsx.readiness.machine.excuses import ExcuseFinder
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
 from pcsx.readiness.machine.servers import ServerConfig
 from pcsx.readiness.machine.service_checks import StartCommand
 from pcsx.readiness.machine.units import UnitNeeds, input_files
-from pcsx.readiness.model import CheckSeverity, ConfigDigests, ServiceSetup, UsedPaths
 from pcsx.readiness.reports import EXCUSED, EXISTS, FAILED, FAULTS, LATE, UNCHECKED
 from pcsx.readiness.rounds import run_round
 from pcsx.readiness.setups import describe_setup, find_disks, health_programs, parameter_files
@@ -63,8 +65,7 @@ from pcsx.readiness.start_checks import (
     RoundResult,
     StartCheck,
 )
-from pcsx.services.app.config import Application, unit_name
-from pcsx.services.catalog import ADDRESS_AGENTS, ADDRESS_MOVERS, COMMAND_AGENTS, SCHEDULED_AGENTS
+from pcsx.services import checks as agents
 from pcsx.services.job.config import Job, TimerSettings, command_unit, first_command_of
 from pcsx.text.plain_text import one_line
 from pcsx.text.redact import without_values

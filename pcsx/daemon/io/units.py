@@ -22,6 +22,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
+from pcsx.agents.command_unit import UNIT_PREFIX
 from pcsx.agents.outcome import GENERIC, INSTALLED, NOT_RUNNING, OK, UNIMPLEMENTED
 from pcsx.agents.types import Exit, Invocation, UnitTask
 from pcsx.daemon.effects import GuardUnits
@@ -40,7 +41,6 @@ from pcsx.daemon.io.dbus import (
 )
 from pcsx.daemon.io.guard_files import GuardFiles
 from pcsx.daemon.io.threads import in_a_thread
-from pcsx.services.app.config import UNIT_PREFIX
 
 UNIT: Final = "org.freedesktop.systemd1.Unit"
 SERVICE: Final = "org.freedesktop.systemd1.Service"

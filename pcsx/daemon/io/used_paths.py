@@ -9,8 +9,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+from pcsx.common.readiness_model import DiskTraits, FileTraits
 from pcsx.readiness.machine.facts import MachineFacts
-from pcsx.readiness.model import DiskTraits, FileTraits
 from pcsx.readiness.start_checks import StartCheck
 
 _SHEBANG_BYTES: Final = 256

@@ -32,6 +32,7 @@ from pcsx.cib.changes.compression import CibCompressor
 from pcsx.cib.changes.planning_updates import CibMirror, NodeChanged
 from pcsx.cib.document import Cib
 from pcsx.cib.resources.excerpts import Sections
+from pcsx.common.status_model import DaemonFacts, StateReply
 from pcsx.daemon.controller.past_decisions import packed
 from pcsx.daemon.io.loss_planning import LossPlanning, PlanResult
 from pcsx.daemon.state.crash_records import Crash
@@ -40,7 +41,6 @@ from pcsx.pe.incremental.loss_plans import LossPlans
 from pcsx.pe.incremental.replan import Replanner
 from pcsx.pe.simulation.trial import try_plan
 from pcsx.pe.transition import Transition
-from pcsx.status.model import DaemonFacts, StateReply
 from pcsx.system.realtime import die_with_parent
 
 HEADER: Final = struct.Struct(">BQI")

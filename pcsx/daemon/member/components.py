@@ -20,6 +20,8 @@ from pcsx.agents.metadata import AgentDescription
 from pcsx.cib.document import Cib
 from pcsx.cib.resources.agents import agents_of, traced_of
 from pcsx.cib.state.transient import PRIVATE
+from pcsx.common.readiness_model import ReadinessFacts
+from pcsx.common.status_model import DaemonFacts
 from pcsx.daemon.alerts.alert_delivery import AlertDelivery
 from pcsx.daemon.alerts.alert_events import AlertEvents
 from pcsx.daemon.alerts.incident_alerts import IncidentAlerts
@@ -103,11 +105,9 @@ from pcsx.daemon.state.takeover_wait import Takeover
 from pcsx.daemon.status.answers import cluster_of, nodes_of, own_waits
 from pcsx.daemon.status.copy_search import CopySearch
 from pcsx.daemon.status.shared_waits import SharedWaits
-from pcsx.readiness.model import ReadinessFacts
 from pcsx.ring import port
 from pcsx.ring.ring import Ring
 from pcsx.ring.transport.frames import Boot
-from pcsx.status.model import DaemonFacts
 from pcsx.values import Now
 
 

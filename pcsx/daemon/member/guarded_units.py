@@ -7,11 +7,11 @@ from collections.abc import Iterator
 from enum import Enum, auto
 from typing import Final, NamedTuple
 
+from pcsx.catalog.model import parse_key
+from pcsx.catalog.tables import AGENTS
 from pcsx.cib.document import Cib, by_sections
 from pcsx.cib.edit.read import agents_everywhere, every_parameter
 from pcsx.common.unit_names import unit_of
-from pcsx.services.catalog import AGENTS
-from pcsx.services.model import parse_key
 
 _AGENTS: Final = {agent.key: agent for agent in AGENTS}
 _UNIT_NAME: Final = re.compile(r"[\w:@\\-][\w:.@\\-]{0,200}", re.ASCII)

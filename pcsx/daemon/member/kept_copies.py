@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterator, Mapping
 
 from pcsx.agents.invoke import Call, invocation_of
 from pcsx.agents.types import Invocation
+from pcsx.catalog.tables import ADDRESS_AGENTS, ANNOUNCING_AGENT
 from pcsx.cib.resources.agents import virtual_ip_in
 from pcsx.daemon.effects import Effect, Spawn
 from pcsx.daemon.executor.local_node import LocalNode
@@ -19,7 +20,6 @@ from pcsx.daemon.ports.part import MemberPart, MessageHandler, NewsHandler, Stat
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.messages import HistoryDeleted, OperationFinished
 from pcsx.ring import port
-from pcsx.services.catalog import ADDRESS_AGENTS, ANNOUNCING_AGENT
 from pcsx.values import Now
 
 

@@ -20,6 +20,7 @@ from typing import Final
 
 from pcsx.cib.nodes.fencing import Devices
 from pcsx.common.checksums import checksum_of
+from pcsx.common.readiness_model import DeviceResult, QueryResult, TargetEvidence
 from pcsx.daemon.effects import Effect, WriteFenceEvidence
 from pcsx.daemon.fencing.fencer import AskDevices, Fencer, FencerEvent
 from pcsx.daemon.fencing.known_devices import KnownDevices
@@ -38,7 +39,6 @@ from pcsx.readiness.fence_results import (
     result_of_test,
     without_good_results,
 )
-from pcsx.readiness.model import DeviceResult, QueryResult, TargetEvidence
 from pcsx.replies import DeviceProbe
 from pcsx.ring.ring import Ring
 from pcsx.values import Now, earlier

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping
 from typing import Final
 
+from pcsx.common.readiness_model import ForecastReport
 from pcsx.daemon.effects import Effect, Forecast
 from pcsx.daemon.events import LossesSimulated
 from pcsx.daemon.owners import EventHandler
@@ -27,7 +28,6 @@ from pcsx.daemon.state.readiness_reports import (
 )
 from pcsx.errors import PcsxError
 from pcsx.readiness.decoding import NO_FORECAST
-from pcsx.readiness.model import ForecastReport
 from pcsx.readiness.partial_forecast import ForecastResult
 from pcsx.readiness.reports import find_failing_starts
 from pcsx.values import Now

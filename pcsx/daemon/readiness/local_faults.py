@@ -9,12 +9,12 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final, Literal, NamedTuple
 
+from pcsx.common.readiness_model import DiskFault, FaultyLink, OwnFaults
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.ports.own_report import OwnReport
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.readiness_reports import OWN_FAULTS, encoded
 from pcsx.readiness.link_quality import LinkQuality, is_link_down
-from pcsx.readiness.model import DiskFault, FaultyLink, OwnFaults
 from pcsx.replies import PeerStats
 from pcsx.ring.port import Note, Priority, SendFrame
 from pcsx.ring.ring import Ring

@@ -17,6 +17,7 @@ from typing import Final
 from pcsx.cib.state.status import UNREACHABLE
 from pcsx.common.health import AgentHealth, critical, warning
 from pcsx.common.lean import dataclass
+from pcsx.common.readiness_model import Endpoint
 from pcsx.daemon.effects import CloseStream, Effect, OpenStream
 from pcsx.daemon.events import StreamClosed, StreamOpened
 from pcsx.daemon.owners import EventHandler
@@ -40,7 +41,6 @@ from pcsx.daemon.state.reach_reports import (
 )
 from pcsx.daemon.state.readiness_reports import READINESS
 from pcsx.readiness.endpoints import configured_addresses
-from pcsx.readiness.model import Endpoint
 from pcsx.readiness.reachability import (
     ANY_PORT,
     RETRY_S,

@@ -18,6 +18,7 @@ from typing import Final
 
 from pcsx.cib.document import Cib
 from pcsx.cib.resources.required_data import list_requiring_data
+from pcsx.common.readiness_model import StartReport
 from pcsx.daemon.effects import CheckStarts, Effect
 from pcsx.daemon.events import StartsChecked
 from pcsx.daemon.executor.local_node import LocalNode
@@ -34,7 +35,6 @@ from pcsx.daemon.state.readiness_reports import READINESS, encoded, readiness_ba
 from pcsx.errors import PcsxError
 from pcsx.readiness.comparison import StandbyComparison
 from pcsx.readiness.drift import Drift, find_drift
-from pcsx.readiness.model import StartReport
 from pcsx.readiness.prechecks import FRESH_MAX
 from pcsx.readiness.reports import FAULTS, INVALID, collect_remarks, empty_report
 from pcsx.readiness.start_checks import Activity, CheckCache, LocalDataFiles, WatchedProgram

@@ -6,13 +6,13 @@ from collections.abc import Callable
 from typing import Final
 
 from pcsx.common.history_model import EventTask
+from pcsx.common.readiness_model import Readiness, ReadinessFacts
 from pcsx.daemon.border import reading_input
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.history.history_writer import HistoryWriter
 from pcsx.daemon.ports.part import MemberPart
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.errors import PcsxError
-from pcsx.readiness.model import Readiness, ReadinessFacts
 from pcsx.readiness.verdict import assess_readiness, has_outage
 from pcsx.ring.transport.frames import Reach
 from pcsx.values import Now

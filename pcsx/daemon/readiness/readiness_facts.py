@@ -11,6 +11,7 @@ from pcsx.cib.document import Cib, by_sections
 from pcsx.cib.edit.procedures import failed_moves
 from pcsx.cib.nodes.remote import NodeKind
 from pcsx.common.health import AgentHealth, HealthFields, ReplicaState
+from pcsx.common.readiness_model import LossFacts, MemberFaults, ReadinessFacts, UncontrolledCopy
 from pcsx.daemon.controller.held_actions import held_resources_of
 from pcsx.daemon.fencing.known_devices import KnownDevices
 from pcsx.daemon.readiness.fencing_facts import fencing_facts
@@ -28,7 +29,6 @@ from pcsx.daemon.state.replicas import replicas_on
 from pcsx.daemon.state.takeover_wait import Takeover
 from pcsx.daemon.status.answers import device_faults
 from pcsx.readiness.decoding import NO_FAULTS, NO_FORECAST
-from pcsx.readiness.model import LossFacts, MemberFaults, ReadinessFacts, UncontrolledCopy
 from pcsx.readiness.obstacles import LossAnalysis, RecoveryFacts
 from pcsx.readiness.shared_switches import find_shared_switches
 from pcsx.ring.quorum import Voters

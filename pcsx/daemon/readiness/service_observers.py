@@ -24,6 +24,7 @@ from pcsx.agents.outcome import (
     plain,
 )
 from pcsx.agents.types import Exit, Invocation, OperationStatus
+from pcsx.catalog.tables import ADAPTERS
 from pcsx.common.health import AgentHealth, warning
 from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import Effect, Spawn
@@ -45,7 +46,6 @@ from pcsx.daemon.state.messages import OperationFinished
 from pcsx.daemon.state.node_states import failed
 from pcsx.daemon.state.records import ActionOrder
 from pcsx.daemon.state.replicas import steady_role
-from pcsx.services.catalog import ADAPTERS
 from pcsx.services.ocf.instance import OtherPrimaries
 from pcsx.status.agent_health import FIELDS_PREFIX, PREFIX, fields_in
 from pcsx.values import Now

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping
 from typing import Final
 
 from pcsx.cib.state.start_failures import START_FAILURES, StartFailures
-from pcsx.readiness.model import StartReport
+from pcsx.common.readiness_model import StartReport
 
 RECHECK_MIN_MS: Final = 2000
 """The checks are repeated at this interval, or after an eighth of the time since the failure."""

@@ -17,6 +17,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
+from pcsx.catalog.tables import ADAPTERS
 from pcsx.cib.resources.storage_users import bound_to_tickets, users_of
 from pcsx.cib.state.status import WAITS_FOR_STORAGE
 from pcsx.common.health import Condition
@@ -32,7 +33,6 @@ from pcsx.daemon.state.messages import (
     OperationFinished,
 )
 from pcsx.ring.port import Note, Priority
-from pcsx.services.catalog import ADAPTERS
 from pcsx.status.agent_health import FIELDS_PREFIX, stored_fields_in
 from pcsx.values import Now
 

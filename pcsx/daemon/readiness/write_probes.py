@@ -14,6 +14,7 @@ from typing import Final
 
 from pcsx.agents.invoke import Call, invocation_of
 from pcsx.agents.types import Invocation
+from pcsx.catalog.tables import STOCK_MIRRORS, WRITE_PROBES
 from pcsx.cib.resources.storage_users import users_of
 from pcsx.cib.state.status import WAITS_FOR_STORAGE
 from pcsx.common.health import AgentHealth, Condition
@@ -28,7 +29,6 @@ from pcsx.daemon.readiness.service_observers import parse_report
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.messages import OperationFinished
 from pcsx.daemon.state.replicas import steady_role
-from pcsx.services.catalog import STOCK_MIRRORS, WRITE_PROBES
 from pcsx.status.agent_health import FIELDS_PREFIX, PREFIX
 from pcsx.values import Now
 

@@ -17,6 +17,7 @@ from pcsx.cib.document import Cib, Version
 from pcsx.cib.security.access import is_limited, may_write_everything
 from pcsx.cib.security.change_rights import require_patch
 from pcsx.cib.security.subject import Subject
+from pcsx.common.status_model import DaemonFacts
 from pcsx.daemon.border import reading_input
 from pcsx.daemon.changes.unconfirmed_changes import is_temporary, temporary_changes
 from pcsx.daemon.effects import ComputeStatus, Effect
@@ -49,7 +50,6 @@ from pcsx.protocol import (
 from pcsx.readiness.redaction import without_details
 from pcsx.replies import ChangesReply
 from pcsx.ring.port import Proposed
-from pcsx.status.model import DaemonFacts
 from pcsx.text.released_texts import FAILURES
 from pcsx.values import Now
 

@@ -20,7 +20,6 @@ from typing import Final
 
 from pcsx.cib.security.access import uses_xpath
 from pcsx.cib.security.subject import DAEMON, AskingNode, Subject
-from pcsx.common.group_wire import NO_ANSWER, Arrived, Placed
 from pcsx.daemon import events
 from pcsx.daemon.border import reading_input
 from pcsx.daemon.contacts.contacts import Contacts
@@ -48,6 +47,7 @@ from pcsx.daemon.rights import OPEN, Right, require_right
 from pcsx.daemon.services.interface import ServiceReplyCallback
 from pcsx.daemon.services.services import REQUESTS
 from pcsx.errors import Failed, NoCluster, NotAuthorised, PcsxError
+from pcsx.group_wire import NO_ANSWER, Arrived, Placed
 from pcsx.protocol import (
     Accept,
     ClusterDiscover,

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 
+from pcsx.catalog.tables import COMMAND_AGENTS, NAMING_AGENTS, SCHEDULED_AGENTS
 from pcsx.cib.resources.left_alone import nodes_left_alone
 from pcsx.cib.resources.named_services import find_replacements, service_ids
 from pcsx.daemon.requests.reading import node_named
@@ -12,7 +13,6 @@ from pcsx.daemon.state.node_states import failed
 from pcsx.daemon.state.records import OpRecord
 from pcsx.errors import Finding, Refused
 from pcsx.protocol import Cleanup
-from pcsx.services.catalog import COMMAND_AGENTS, NAMING_AGENTS, SCHEDULED_AGENTS
 from pcsx.values import parse_bool
 
 

@@ -16,12 +16,12 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from typing import Any, Final
 
-from pcsx.common.group_wire import Arrived, Placed
 from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.rights import OPEN, WRITE
 from pcsx.daemon.services.interface import Service, ServiceContext, ServiceReplyCallback
 from pcsx.errors import Failed, PcsxError
+from pcsx.group_wire import Arrived, Placed
 from pcsx.protocol import GroupJoin, GroupLeave, GroupList, GroupSend, Request
 from pcsx.ring.port import ViewId
 from pcsx.ring.services import groups

@@ -11,8 +11,8 @@ from collections.abc import Mapping
 from typing import Final
 
 from pcsx.cib.state.transient import PRIVATE
+from pcsx.common.status_model import Power
 from pcsx.daemon.state.cluster_state import ClusterState
-from pcsx.status.model import Power
 
 ABSENT_POWER: Final = f"{PRIVATE}absent-power"
 """The polling member's attribute: JSON with `on` or `off` for each `node:boot`.

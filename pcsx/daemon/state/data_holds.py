@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 
 from pcsx.common.lean import dataclass
+from pcsx.common.readiness_model import StartReport
 from pcsx.readiness.local_data import list_holding_directories
-from pcsx.readiness.model import StartReport
 
 
 @dataclass(frozen=True, slots=True)

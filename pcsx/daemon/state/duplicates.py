@@ -6,12 +6,12 @@ from collections import Counter
 from collections.abc import Collection, Mapping
 from typing import Final
 
+from pcsx.catalog.tables import KILLED_COPY_AGENTS
 from pcsx.cib.document import Cib, by_sections
 from pcsx.cib.edit.read import agents_everywhere
 from pcsx.cib.state.copies import COPY, ServiceCopy
 from pcsx.cib.state.transient import PRIVATE
 from pcsx.daemon.state.node_states import DONE, NodeHistory, NodeStatusTable, failed
-from pcsx.services.catalog import KILLED_COPY_AGENTS
 from pcsx.values import count_of
 
 ISOLATION: Final = f"{PRIVATE}#isolation"

@@ -9,8 +9,8 @@ from collections.abc import Mapping
 from typing import Final
 
 from pcsx.cib.state.transient import PRIVATE
+from pcsx.common.status_model import ExtraCopy
 from pcsx.daemon.state.cluster_state import ClusterState
-from pcsx.status.model import ExtraCopy
 from pcsx.text.json_input import json_object
 
 EXTRA_COPIES: Final = f"{PRIVATE}#extra-copies"

@@ -10,11 +10,11 @@ from collections.abc import Iterable, Mapping
 from functools import lru_cache
 from typing import Final
 
+from pcsx.common.readiness_model import AddressReach
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.node_states import NodeHistory
 from pcsx.daemon.state.readiness_reports import REPORT_PREFIX, readiness_basis, readiness_of
 from pcsx.readiness.endpoints import merge_endpoints
-from pcsx.readiness.model import AddressReach
 from pcsx.readiness.reachability import (
     Observations,
     ReachResult,

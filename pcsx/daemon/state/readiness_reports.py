@@ -16,9 +16,9 @@ from typing import Final, Generic, TypeVar
 from pcsx.cib.document import Cib, by_sections
 from pcsx.cib.state.transient import PRIVATE
 from pcsx.common.checksums import checksum_of
+from pcsx.common.readiness_model import ForecastReport, StartReport
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.readiness import decoding
-from pcsx.readiness.model import ForecastReport, StartReport
 from pcsx.readiness.reports import find_failing_starts
 from pcsx.text.json_input import json_object
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from pcsx.common.sbd_report import report_in
+from pcsx.cib.state.sbd_report import report_in
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.ring.quorum import longest_keep_ms
 

@@ -15,6 +15,17 @@ from pcsx.cib.nodes.fence_reach import covering
 from pcsx.cib.nodes.fencing import Devices
 from pcsx.cib.nodes.remote import NodeKind
 from pcsx.common.fencing_hardware import WATCHDOG_HEALTH, WatchdogHealth
+from pcsx.common.status_model import (
+    AlertFault,
+    DaemonCluster,
+    DaemonNode,
+    DcWait,
+    DeviceFault,
+    FencingSummary,
+    IdleReply,
+    NodeRecovery,
+    SoloNode,
+)
 from pcsx.daemon.changes.unconfirmed_changes import pending_undos
 from pcsx.daemon.controller.controller import Controller
 from pcsx.daemon.controller.held_actions import held_resources_of
@@ -35,17 +46,6 @@ from pcsx.ring.force_new import must_rejoin
 from pcsx.ring.transport.frames import Reach
 from pcsx.status.agent_health import fields_in, lines_in
 from pcsx.status.dc_waits import describe_waits, plain_wait
-from pcsx.status.model import (
-    AlertFault,
-    DaemonCluster,
-    DaemonNode,
-    DcWait,
-    DeviceFault,
-    FencingSummary,
-    IdleReply,
-    NodeRecovery,
-    SoloNode,
-)
 from pcsx.text.json_input import json_value
 from pcsx.text.split_brain import SPLIT_BRAIN_WARNING
 from pcsx.text.typed_json import decode

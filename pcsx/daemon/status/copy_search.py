@@ -17,9 +17,11 @@ from dataclasses import field, replace
 from itertools import count
 from typing import Final, NamedTuple
 
+from pcsx.catalog.tables import BUNDLED_ADDRESS_AGENTS, KILLED_COPY_AGENTS
 from pcsx.cib.document import Cib, by_sections
 from pcsx.cib.edit.read import agents_everywhere
 from pcsx.common.lean import dataclass
+from pcsx.common.status_model import CopySearchReply
 from pcsx.daemon.controller.controller import Controller
 from pcsx.daemon.effects import Effect, Search
 from pcsx.daemon.events import Searched
@@ -32,9 +34,7 @@ from pcsx.daemon.state.messages import Declined, Orders
 from pcsx.errors import PcsxError
 from pcsx.pe.transition import GraphAction
 from pcsx.ring.port import Note, Priority
-from pcsx.services.catalog import BUNDLED_ADDRESS_AGENTS, KILLED_COPY_AGENTS
 from pcsx.status.extra_copies import search_probes
-from pcsx.status.model import CopySearchReply
 from pcsx.values import Now
 
 INTERVAL_MS: Final = 3_600_000

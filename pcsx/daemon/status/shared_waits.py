@@ -6,12 +6,12 @@ import json
 from collections.abc import Callable, Mapping
 from typing import Final
 
+from pcsx.common.status_model import DcWait
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.ports.controller import ControllerIdle
 from pcsx.daemon.ports.own_report import OwnReport
 from pcsx.daemon.ports.part import MemberPart, NewsHandler
 from pcsx.daemon.state.readiness_reports import WAITS
-from pcsx.status.model import DcWait
 from pcsx.values import Now
 
 REFRESH_MS: Final = 1000

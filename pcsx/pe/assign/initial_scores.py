@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from pcsx.catalog.tables import VOLUME_AGENTS
 from pcsx.cib.evaluate import integer_of
 from pcsx.pe.actions.make import ensure_action
 from pcsx.pe.assign.check_failures import apply_check_failures
@@ -35,7 +36,6 @@ from pcsx.pe.reasons import Why
 from pcsx.pe.recovery.fence_limits import ban_kept_off
 from pcsx.pe.scores import INFINITY, NEVER, add_node_score, add_to, ban
 from pcsx.pe.transition import MOVES
-from pcsx.services.catalog import VOLUME_AGENTS
 
 _FAIL_COUNT_PREFIX: Final = "fail-count-"
 

@@ -14,6 +14,7 @@ from dataclasses import replace
 from itertools import islice
 from typing import Final, NamedTuple
 
+from pcsx.catalog.tables import ADDRESS_AGENTS
 from pcsx.cib.objects import NodeState
 from pcsx.cib.state.start_failures import (
     CAUSED_FENCING,
@@ -32,7 +33,6 @@ from pcsx.pe.read.working_set import read
 from pcsx.pe.reasons import Why
 from pcsx.pe.recovery.migration_recovery import PlaceResources
 from pcsx.pe.transition import IS_RETRY
-from pcsx.services.catalog import ADDRESS_AGENTS
 from pcsx.values import count_of
 
 TRIALS_MAX: Final = 8

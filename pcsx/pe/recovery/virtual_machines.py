@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
+from pcsx.catalog.tables import GUEST_AGENTS
 from pcsx.pe.model import SINGLE_KINDS, Primitive, Resource
-from pcsx.services.catalog import GUEST_AGENTS
 from pcsx.values import parse_duration_ms
 
 ON_FAILED_MIGRATION: Final = "pcsx-failed-migration"

@@ -18,6 +18,7 @@ from dataclasses import field
 from heapq import heappop, heappush
 from typing import Final
 
+from pcsx.catalog.tables import GUEST_AGENTS
 from pcsx.common.lean import dataclass
 from pcsx.pe.transition import (
     FENCING,
@@ -28,7 +29,6 @@ from pcsx.pe.transition import (
     GraphAction,
     Transition,
 )
-from pcsx.services.catalog import GUEST_AGENTS
 from pcsx.values import INFINITY, Now, Tick
 
 GUEST_MIGRATIONS: Final = 2

@@ -17,7 +17,7 @@ from pcsx.cib.nodes.members import members_of
 from pcsx.cib.properties.cluster_options import QuorumPolicy, cluster_options
 from pcsx.cib.resources.duplicable import duplicable_resources
 from pcsx.cib.resources.stop_time import stop_rules_of
-from pcsx.readiness.assessment import Grade
+from pcsx.common.assessment import Grade
 from pcsx.readiness.fence_readiness import FenceDeviceFacts
 from pcsx.readiness.forecast import LossForecaster, plan_losses
 from pcsx.readiness.pacemaker.facts import PacemakerForecast

@@ -10,11 +10,11 @@ from pcsx.cib.document import Cib
 from pcsx.cib.pacemaker.of_pacemaker import describe_fencing_doubt
 from pcsx.cib.properties.cluster_options import QuorumPolicy
 from pcsx.common import problem_kinds as kinds
+from pcsx.common.assessment import Assessment, Grade
 from pcsx.common.problems import Problem, new_problem
+from pcsx.common.readiness_model import LossFacts, Obstacle, Readiness, ReadinessFacts
 from pcsx.pe.model import Node, WorkingSet
 from pcsx.pe.read.working_set import working_set
-from pcsx.readiness.assessment import Assessment, Grade
-from pcsx.readiness.model import LossFacts, Obstacle, Readiness, ReadinessFacts
 from pcsx.readiness.pacemaker.fencing import FenceFailure, PacemakerFencing
 from pcsx.readiness.pacemaker.losses import (
     Casualty,

@@ -12,9 +12,9 @@ from typing import Final, NamedTuple
 
 from pcsx.cib.nodes.fence_reach import configured_host_check, is_configured_for, static_names
 from pcsx.cib.nodes.fencing import WATCHDOG_AGENT, Device, devices_of
+from pcsx.common.assessment import Assessment, Grade
 from pcsx.pe.model import Role, WorkingSet
 from pcsx.pe.read.parameters import params_of
-from pcsx.readiness.assessment import Assessment, Grade
 from pcsx.readiness.candidates import Candidates
 from pcsx.readiness.fence_readiness import FenceDeviceFacts, FenceGrader, FencingFacts
 from pcsx.readiness.shared_switches import find_shared_switches

@@ -15,6 +15,7 @@ from typing import Final, NamedTuple
 
 from pcsx.cib.document import Cib
 from pcsx.cib.objects import Document
+from pcsx.common.readiness_model import DownService, LossForecast
 from pcsx.pe.model import Bundle, Node, Primitive, WorkingSet
 from pcsx.pe.read.working_set import read, working_set
 from pcsx.pe.schedule import decide
@@ -28,7 +29,6 @@ from pcsx.readiness.forecast import (
     inject_node_loss,
     plan_losses,
 )
-from pcsx.readiness.model import DownService, LossForecast
 from pcsx.readiness.parts import Part, list_parts, planned_node
 
 _TRANSITIONS_MAX: Final = 8

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple
 
-from pcsx.readiness.model import StartReport
+from pcsx.common.readiness_model import StartReport
 from pcsx.readiness.pacemaker.fencing import FenceFailure, SbdDaemonConfig
 from pcsx.readiness.pacemaker.quorum import CorosyncVotes
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from pcsx.agents.command_unit import STOP_TIMEOUT
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.read import every_parameter
-from pcsx.services.app.config import STOP_TIMEOUT
 from pcsx.values import parse_duration_ms
 
 

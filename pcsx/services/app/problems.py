@@ -8,7 +8,7 @@ from typing import Final
 from pcsx.cib.document import Cib
 from pcsx.cib.resources.required_data import DATA, DISPENSABLE
 from pcsx.cib.state.status import DATA_ON
-from pcsx.status.service_problems import ServiceProblems
+from pcsx.services.problem_hooks import ServiceProblems
 
 _MEMBERS: Final = "configuration/resources//*[@id=$id]/descendant-or-self::primitive/@id"
 

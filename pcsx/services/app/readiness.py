@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Final
 
+from pcsx.agents.command_unit import Application
 from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
@@ -13,7 +14,6 @@ from pcsx.readiness.machine.service_checks import (
     check_settings,
 )
 from pcsx.readiness.start_checks import StartCheck
-from pcsx.services.app.config import Application
 
 UNWATCHED: Final = "{} leaves no process and has no health check, so a failure would go unnoticed"
 

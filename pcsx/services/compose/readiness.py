@@ -6,18 +6,18 @@ from collections.abc import Iterator, Mapping
 from itertools import pairwise
 from typing import Final
 
+from pcsx.agents.command_unit import Application
 from pcsx.agents.invoke import unit_of_resource
+from pcsx.catalog.compose import COMPOSE_AGENT
+from pcsx.catalog.tables import COMMAND_AGENTS
 from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
 from pcsx.readiness.machine.service_checks import ServiceChecks, ServiceInputs
 from pcsx.readiness.start_checks import StartCheck
-from pcsx.services.app.config import Application
-from pcsx.services.catalog import COMMAND_AGENTS
 from pcsx.services.compose import launchers
 from pcsx.services.compose.config import StackSettings
 from pcsx.services.compose.config_stack import Stack
-from pcsx.services.compose.service import COMPOSE_AGENT
 from pcsx.services.compose.stack_facts import (
     describe_fault,
     inspect_stack,

@@ -6,10 +6,10 @@ import shlex
 from collections.abc import Collection
 from typing import Final
 
+from pcsx.common.status_model import PromotionWait
 from pcsx.pe.model import Primitive, WorkingSet
 from pcsx.pe.read.parameters import params_of
-from pcsx.status.model import PromotionWait
-from pcsx.status.service_problems import ServiceProblems
+from pcsx.services.problem_hooks import ServiceProblems
 
 
 def _explain_wait(

@@ -8,8 +8,8 @@ from collections.abc import Mapping
 from contextlib import suppress
 from typing import Final, NamedTuple
 
-from pcsx.services.app import config as app
-from pcsx.services.app.config import Application
+from pcsx.agents import command_unit as app
+from pcsx.agents.command_unit import Application
 from pcsx.services.job import config_crontab as crontab
 from pcsx.values import parse_duration_ms
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from pcsx.catalog.tables import ADDRESS_AGENTS
 from pcsx.cib.document import Cib
-from pcsx.services.catalog import ADDRESS_AGENTS
 
 
 def find_hazards(cib: Cib) -> Iterator[tuple[str, str]]:

@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
+from pcsx.common.status_model import StatusPrimitive
 from pcsx.pe.model import WorkingSet
-from pcsx.status.model import StatusPrimitive
-from pcsx.status.service_problems import ServiceProblems
+from pcsx.services.problem_hooks import ServiceProblems
 
 _AGENT: Final = "ocf:heartbeat:pgsql"
 _STATES: Final = {

@@ -6,11 +6,11 @@ from collections.abc import Collection
 from typing import Final
 
 from pcsx.cib.edit.properties import properties
+from pcsx.common.status_model import PromotionWait
 from pcsx.pe.health.replicas import progress_of, replica_state
 from pcsx.pe.model import Primitive, WorkingSet
 from pcsx.pe.read.parameters import params_of
-from pcsx.status.model import PromotionWait
-from pcsx.status.service_problems import ServiceProblems
+from pcsx.services.problem_hooks import ServiceProblems
 from pcsx.values import parse_bool
 
 

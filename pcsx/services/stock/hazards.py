@@ -11,9 +11,9 @@ from collections.abc import Iterator
 from posixpath import basename
 from typing import Final
 
+from pcsx.catalog.tables import COMMAND_AGENTS, STATEFUL_TYPES
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.read import agent_of, every_parameter
-from pcsx.services.catalog import COMMAND_AGENTS, STATEFUL_TYPES
 
 _STATEFUL_PROGRAM: Final = re.compile(
     rf"({STATEFUL_TYPES}|mariadbd|postgres|valkey|mosquitto|gitea|forgejo|vaultwarden|grafana"

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
+from pcsx.catalog.tables import ADDRESS_AGENTS
+from pcsx.catalog.virtual_ip import SERVICE
 from pcsx.cib.resources.agents import virtual_ip_in
 from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import MachineFacts
@@ -14,8 +16,6 @@ from pcsx.readiness.machine.service_checks import (
     ServiceChecks,
 )
 from pcsx.readiness.start_checks import StartCheck
-from pcsx.services.catalog import ADDRESS_AGENTS
-from pcsx.services.virtual_ip.service import SERVICE
 
 
 def _check_virtual_ip(_check: StartCheck, params: Params, node: MachineFacts) -> Iterator[Unmet]:

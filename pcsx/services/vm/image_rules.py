@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from pcsx.catalog.vm import VM_AGENT
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import read
 from pcsx.errors import Finding
-from pcsx.services.vm.service import VM_AGENT
 
 
 def changed_definitions(base: Cib, new: Cib) -> Iterator[tuple[str, str, str]]:

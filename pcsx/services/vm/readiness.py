@@ -11,6 +11,7 @@ import shlex
 from collections.abc import Iterable, Iterator
 from typing import Final
 
+from pcsx.catalog.vm import SERVICE, VIRTUAL_DOMAIN
 from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import MachineFacts, QueryOutput
 from pcsx.readiness.machine.needs import Unmet
@@ -20,7 +21,6 @@ from pcsx.readiness.machine.service_checks import (
 )
 from pcsx.readiness.start_checks import StartCheck
 from pcsx.services.vm.domain_xml import GuestDomain, GuestFile
-from pcsx.services.vm.service import SERVICE, VIRTUAL_DOMAIN
 
 LOCAL_URI: Final = "qemu:///system"
 REMOTE_URI: Final = "qemu+ssh://%n/system"

@@ -25,7 +25,7 @@ def check_guests(change: PendingChange) -> Iterator[Finding]:
         yield from _check_memory(new, wall, id, old_xml, new_xml)
     sizes = "//nvpair[@name='pcsx-memory' or @name='guest-memory']"
     if change.alters_resources and new.tree.xpath(sizes):
-        from pcsx.readiness.guest_memory import memory_warnings
+        from pcsx.services.vm.memory_warnings import memory_warnings
 
         for id, text in memory_warnings(base, new, wall):
             yield Finding.warning("reserve", id, text, hint="pcsx status")

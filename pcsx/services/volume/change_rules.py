@@ -7,10 +7,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
+from pcsx.catalog.volume import AGENT, RECORD_PREFIX
 from pcsx.change.facts import PendingChange
 from pcsx.cib.document import Cib
 from pcsx.errors import Finding
-from pcsx.services.volume.service import AGENT, RECORD_PREFIX
 
 _TRACES = (
     f"configuration/resources//primitive[@type='{AGENT.type}']"

@@ -6,14 +6,14 @@ from collections.abc import Mapping
 from datetime import datetime
 from typing import Final, NamedTuple
 
+from pcsx.catalog.tables import ADDRESS_MOVERS, ADDRESS_PARAMETERS
+from pcsx.catalog.volume import AGENT
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import read, tree
 from pcsx.cib.elements import RESOURCES
 from pcsx.cib.properties.attributes import property_of
-from pcsx.services.catalog import ADDRESS_MOVERS, ADDRESS_PARAMETERS
 from pcsx.services.volume.paths import split_directories
 from pcsx.services.volume.record import VolumeRecord, parse_record, record_name
-from pcsx.services.volume.service import AGENT
 from pcsx.services.volume.settings import parse_size
 
 _MEBIBYTE: Final = 1 << 20

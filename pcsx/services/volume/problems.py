@@ -6,13 +6,13 @@ from collections.abc import Collection
 from datetime import datetime
 from typing import Final
 
+from pcsx.catalog.volume import AGENT
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.read import node_names
+from pcsx.common.status_model import PromotionWait
 from pcsx.pe.model import Primitive, WorkingSet
+from pcsx.services.problem_hooks import ServiceProblems
 from pcsx.services.volume.configured import find_volumes, list_known_ids
-from pcsx.services.volume.service import AGENT
-from pcsx.status.model import PromotionWait
-from pcsx.status.service_problems import ServiceProblems
 
 
 def _explain_wait(

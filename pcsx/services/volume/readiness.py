@@ -6,12 +6,12 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple
 
+from pcsx.catalog.volume import AGENT
 from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
 from pcsx.readiness.machine.service_checks import Params, ServiceChecks
 from pcsx.readiness.start_checks import StartCheck
-from pcsx.services.volume.service import AGENT
 
 
 class OwnerKind(NamedTuple):

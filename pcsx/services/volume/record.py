@@ -10,7 +10,7 @@ from __future__ import annotations
 import json
 from typing import Final, NamedTuple, NotRequired, TypedDict
 
-from pcsx.services.volume.service import RECORD_PREFIX
+from pcsx.catalog.volume import RECORD_PREFIX
 from pcsx.text.typed_json import decode
 
 RECORD_SET: Final = "pcsx-volumes"

@@ -9,10 +9,10 @@ from itertools import repeat
 from posixpath import dirname, join
 from typing import Final
 
+from pcsx.catalog.web import APACHE_CONFIGS
 from pcsx.common.lean import dataclass
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.servers import ServerConfig, ServerTest, option_values
-from pcsx.services.web.service import APACHE_CONFIGS
 
 
 @dataclass(slots=True)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
+from pcsx.catalog.web import APACHE_CONFIGS, find_nginx_units
 from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import RED_HAT, MachineFacts
 from pcsx.readiness.machine.needs import Unmet
@@ -17,7 +18,6 @@ from pcsx.readiness.machine.service_checks import (
 from pcsx.readiness.start_checks import StartCheck
 from pcsx.services.web.apache import APACHE, apache_default_config
 from pcsx.services.web.nginx import NGINX
-from pcsx.services.web.service import APACHE_CONFIGS, find_nginx_units
 
 _APACHE_PROGRAMS: Final = ("httpd2", "apache2", "httpd")
 _SUSE_APACHE_CONFIG: Final = APACHE_CONFIGS[0]

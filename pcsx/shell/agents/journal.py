@@ -6,12 +6,12 @@ import json
 from typing import TypedDict
 
 from pcsx.agents.invoke import unit_of_resource
+from pcsx.catalog.tables import COMMAND_AGENTS, CONTAINER_AGENTS, SCHEDULED_AGENTS
 from pcsx.cib.edit.read import every_parameter
 from pcsx.cib.security.secrets import secrets_of
 from pcsx.errors import Failed
 from pcsx.pe.model import Primitive
 from pcsx.readiness.machine.facts import MachineFacts
-from pcsx.services.catalog import COMMAND_AGENTS, CONTAINER_AGENTS, SCHEDULED_AGENTS
 from pcsx.services.job.config import command_unit, runner_unit
 from pcsx.shell.agents.secrets import private_in
 from pcsx.shell.context import CommandContext

@@ -9,12 +9,12 @@ from typing import Final
 from pcsx.change.facts import Precheck
 from pcsx.cib.document import Cib
 from pcsx.client import Client
+from pcsx.common.readiness_model import StartReport
 from pcsx.errors import Finding, PcsxError, TimedOut
 from pcsx.pe.simulation.whatif import without_histories
 from pcsx.protocol import CheckReadiness, GetStatus
 from pcsx.readiness.decoding import decode_start_report
 from pcsx.readiness.local_data import find_starts_without_data
-from pcsx.readiness.model import StartReport
 from pcsx.readiness.prechecks import find_start_faults
 from pcsx.readiness.reports import (
     EXCUSED,

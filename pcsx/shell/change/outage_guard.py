@@ -27,8 +27,8 @@ def guard_operation(
     """Print the warnings about *operation*, or raise `Refused`. See also `FindingRules`."""
     from pcsx.change.impact.findings import FindingRules
     from pcsx.change.impact.guard import check_operation
-    from pcsx.change.review import Review
     from pcsx.cib.changes.patch import merge
+    from pcsx.review import Review
     from pcsx.shell.core.review_facts import pending_change
 
     if not run.is_live:  # a dry run on a file lists the actions instead

@@ -19,6 +19,7 @@ from pcsx.cib.elements import RESOURCES
 from pcsx.cib.state import tickets
 from pcsx.cib.state.status import bare
 from pcsx.common.problem_kinds import NO_DEVICE_HINT
+from pcsx.common.status_model import StatusMigration
 from pcsx.errors import Finding, Severity
 from pcsx.pe.actions.fencing_orders import describe_missing_fencing
 from pcsx.pe.model import Primitive, Role, WorkingSet
@@ -27,7 +28,6 @@ from pcsx.shell.core.wanted import Expectation, WantedState
 from pcsx.shell.output.running import active_nodes, primitives_of, running_on
 from pcsx.shell.preview.placement import settled
 from pcsx.status.guest_status import describe_migration, migration_objects, next_commands
-from pcsx.status.model import StatusMigration
 from pcsx.values import parse_bool
 
 if TYPE_CHECKING:

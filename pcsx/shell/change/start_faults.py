@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+from pcsx.common.readiness_model import RemarkKind
+from pcsx.common.status_model import DaemonFacts
 from pcsx.readiness.decoding import decode_facts
-from pcsx.readiness.model import RemarkKind
 from pcsx.readiness.reports import FAULTS, INVALID, reasons_by_place
-from pcsx.status.model import DaemonFacts
 
 
 def start_faults(live: DaemonFacts, *, with_invalid: bool = False) -> dict[tuple[str, str], str]:

@@ -232,8 +232,8 @@ def destroy(run: Run, words: list[str]) -> None:
 
 
 def _warn_of_data(run: Run) -> None:
+    from pcsx.catalog.tables import VOLUME_AGENTS
     from pcsx.cib.edit import read
-    from pcsx.services.catalog import VOLUME_AGENTS
     from pcsx.shell.services.databases.release import find_databases
 
     try:

@@ -14,7 +14,7 @@ from pcsx.shell.core.words import Command
 
 if TYPE_CHECKING:
     from pcsx.shell.core.run import Run
-    from pcsx.web.incidents import IncidentJson
+    from pcsx.shell.web.incidents import IncidentJson
 
 
 def metrics(run: Run, words: list[str]) -> None:
@@ -77,8 +77,8 @@ def collect_metrics(run: Run, failovers: Sequence[IncidentJson] = ()) -> str:
     from pcsx.cib.document import Cib
     from pcsx.errors import NoCluster
     from pcsx.protocol import FenceHistory, GetStatus, QuorumInfo, RingStats
-    from pcsx.shell.output.ha_cluster_metrics import ha_cluster_metrics
-    from pcsx.shell.output.metrics import metrics as pcsx_metrics
+    from pcsx.shell.monitor.ha_cluster_metrics import ha_cluster_metrics
+    from pcsx.shell.monitor.metrics import metrics as pcsx_metrics
     from pcsx.status.build import status_object
 
     now = datetime.now(UTC)

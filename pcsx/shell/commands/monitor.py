@@ -11,8 +11,8 @@ from pcsx.change.intent import Intent
 from pcsx.shell.core.words import Command
 
 if TYPE_CHECKING:
+    from pcsx.common.status_model import Status
     from pcsx.shell.core.run import Run
-    from pcsx.status.model import Status
 
 
 def monitor(run: Run, words: list[str]) -> None:

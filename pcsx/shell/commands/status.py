@@ -18,8 +18,8 @@ from pcsx.shell.monitor.state import read_state
 from pcsx.values import parse_duration_ms
 
 if TYPE_CHECKING:
+    from pcsx.common.status_model import Status, StatusNode
     from pcsx.pe.model import WorkingSet
-    from pcsx.status.model import Status, StatusNode
 
 UNKNOWN: Final = 3
 """Exit status of --check if the state is unknown."""

@@ -57,7 +57,7 @@ def command(listen: str, read_only: bool, wall: bool, on_paper: bool) -> None:
     root = click.get_current_context().find_root().command
     assert isinstance(root, click.Group)
     if on_paper:
-        from pcsx.web.helper import serve
+        from pcsx.shell.web.helper import serve
 
         preview = partial(_preview_command, root, read_only=read_only)
         serve(preview, partial(_masked_cib, read_only=read_only), sys.stdin, sys.stdout)
@@ -65,8 +65,8 @@ def command(listen: str, read_only: bool, wall: bool, on_paper: bool) -> None:
     require_aiohttp()
     from pcsx.client import Client, socket_path
     from pcsx.shell.base.user_dirs import directory
-    from pcsx.web.program import WebOptions, serve_page
-    from pcsx.web.reader import is_reader
+    from pcsx.shell.web.program import WebOptions, serve_page
+    from pcsx.shell.web.reader import is_reader
 
     if not run.acts("serve the web UI"):
         return
@@ -93,7 +93,7 @@ def command(listen: str, read_only: bool, wall: bool, on_paper: bool) -> None:
 
 def _open_source(*, read_only: bool) -> Source | None:
     """Return the cluster as a reader sees it, or None for the command's usual source."""
-    from pcsx.web.reader import ReaderSource
+    from pcsx.shell.web.reader import ReaderSource
 
     return ReaderSource(REQUEST_S) if read_only else None
 

@@ -35,8 +35,8 @@ from pcsx.tools.local.files import changed_file, facts_of
 from pcsx.tools.port import ToolFacts, ToolResult
 
 if TYPE_CHECKING:
+    from pcsx.common.status_model import FencingCase
     from pcsx.replies import AgentReply
-    from pcsx.status.model import FencingCase
 
 Shell = Callable[[list[str]], int]
 """Runs a command line of pcsx, and returns its exit status."""

@@ -92,7 +92,7 @@ _FIRST_CLUSTER: Final = (
 
 def list_service_commands() -> dict[str, str]:
     """Return the short description of each service's own command."""
-    from pcsx.services.catalog import SERVICES  # most commands need no description of a service
+    from pcsx.catalog.tables import SERVICES  # most commands need no description of a service
 
     return {
         folder.replace("_", "-"): service.command_summary

@@ -19,8 +19,8 @@ from pcsx.shell.context import CommandContext
 from pcsx.shell.sources.memory import MemorySource
 
 if TYPE_CHECKING:
+    from pcsx.common.status_model import StatusReply
     from pcsx.readiness.machine.facts import MachineFacts
-    from pcsx.status.model import StatusReply
 
 
 def pending_change(
@@ -120,6 +120,11 @@ class _RunFacts:
         self, nodes: Collection[str], question: Callable[[MachineFacts], T]
     ) -> dict[str, T | PcsxError]:
         return ask_nodes(nodes, question)
+
+    def advise_move(self, cib: Cib, id: str, target: str) -> str:
+        from pcsx.status.services import advise_move  # slow to load
+
+        return advise_move(cib, self.wall, id, target)
 
     def check_starts(self, cib: Cib, resources: Collection[str]) -> Precheck:
         from pcsx.shell.agents.precheck import check_starts

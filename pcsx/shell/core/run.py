@@ -22,8 +22,8 @@ from pcsx.shell.context import WAIT_S, Admit, CommandContext, Source
 from pcsx.shell.core.wanted import WantedState
 
 if TYPE_CHECKING:
-    from pcsx.change.review import Review
     from pcsx.cib.document import Cib
+    from pcsx.review import Review
 
 _REVIEWS_S: Final = 10.0
 """How long a commit is reviewed again because others keep committing first."""
@@ -121,7 +121,7 @@ class Run(CommandContext):
 
         new = edit(base)
         if new != base:
-            from pcsx.change.review import review_change
+            from pcsx.review import review_change
             from pcsx.shell.agents.secrets import learn_private_words
             from pcsx.shell.core.job_stops import bound_to_calling_job
             from pcsx.shell.core.review_facts import pending_change
@@ -165,8 +165,8 @@ class Run(CommandContext):
         Two changes that are each safe can be harmful together. So the leader accepts the commit
         only on the configuration that was reviewed, and a newer one is reviewed again.
         """
-        from pcsx.change.review import review_again
         from pcsx.cib.changes.authors import is_agent
+        from pcsx.review import review_again
 
         is_exempt = self.force or is_agent(os.environ)
         requires_same_base = exact or (self.source.live and not is_exempt)

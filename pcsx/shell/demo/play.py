@@ -16,6 +16,7 @@ from typing import Any, Final
 
 from pcsx.client import Client
 from pcsx.common.lean import dataclass
+from pcsx.common.status_model import StatusReply
 from pcsx.errors import Failed, NoCluster, PcsxError, TimedOut
 from pcsx.protocol import ClusterSetup, GetStatus, SetupNode
 from pcsx.replies import ProgressMessage
@@ -23,7 +24,6 @@ from pcsx.shell.demo.nodes import DemoNode, Nodes
 from pcsx.shell.demo.page import DemoPage
 from pcsx.shell.demo.probe import Probe
 from pcsx.shell.demo.timeline import Timeline
-from pcsx.status.model import StatusReply
 from pcsx.system.interpreter import python_command
 
 STEADY_S: Final = 2.0

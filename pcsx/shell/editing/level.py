@@ -301,8 +301,8 @@ class ConfigureLevel:
 
     def verify(self, _: list[str]) -> None:
         """Check the configuration and report any problems. The exit status is 1 on errors."""
-        from pcsx.change.review import verify_configuration
         from pcsx.change.rules.advice import REFUSED
+        from pcsx.review import verify_configuration
 
         findings = [
             entry

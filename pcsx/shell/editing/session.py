@@ -42,7 +42,7 @@ from pcsx.values import parse_bool, parse_role
 if TYPE_CHECKING:
     from pcsx.agents.metadata import AgentDescription
     from pcsx.agents.names import AgentName
-    from pcsx.change.review import Review
+    from pcsx.review import Review
     from pcsx.shell.agents.lookup import Agents
     from pcsx.shell.core.run import Run
 
@@ -144,7 +144,7 @@ class Session:
 
     def review(self, base: Cib | None = None, new: Cib | None = None) -> Review:
         """Return the verdict on the `pending` change."""
-        from pcsx.change.review import review_change
+        from pcsx.review import review_change
 
         self._last_review = review_change(self.pending(base, new))
         return self._last_review

@@ -10,16 +10,16 @@ from typing import NamedTuple
 
 from pcsx.agents.outcome import NOT_RUNNING, OK, plain
 from pcsx.cib.evaluate import duration_ms_of
+from pcsx.common.readiness_model import MemberFaults
+from pcsx.common.status_model import resets_without_quorum
 from pcsx.errors import PcsxError
 from pcsx.pe.model import Node, Primitive, Role, WorkingSet
 from pcsx.pe.probing.reprobes import history_name
 from pcsx.pe.read.parameters import params_of
 from pcsx.protocol import GetStatus, QuorumInfo, RunAgent
 from pcsx.readiness.decoding import NO_FAULTS, decode_facts
-from pcsx.readiness.model import MemberFaults
 from pcsx.shell.agents.runs import run_without_daemon
 from pcsx.shell.sources.live import LiveSource
-from pcsx.status.model import resets_without_quorum
 from pcsx.text.listing import listed
 
 RETRY = "pcsx install-unit --restart"

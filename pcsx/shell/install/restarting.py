@@ -16,6 +16,7 @@ from typing import Final
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import restarts
 from pcsx.common.releases import OLDEST_LEVEL
+from pcsx.common.status_model import Status, node_named
 from pcsx.errors import Conflict, Failed, NoCluster, NoQuorum, TimedOut
 from pcsx.pe.read.working_set import working_set
 from pcsx.protocol import GetStatus, RingStatus
@@ -30,7 +31,6 @@ from pcsx.shell.install.restart_blockers import (
 )
 from pcsx.shell.sources.live import LiveSource
 from pcsx.status.build import status_object
-from pcsx.status.model import Status, node_named
 
 REJOIN_TIMEOUT_S: Final = 300
 """How long to wait for the node to be online again with the new daemon, in seconds."""

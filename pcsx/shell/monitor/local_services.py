@@ -13,10 +13,10 @@ from itertools import pairwise
 from typing import Final
 
 from pcsx.client import Client
+from pcsx.common.status_model import Status, StatusCollective, StatusResource, leaves
 from pcsx.errors import PcsxError
 from pcsx.protocol import NextChange
-from pcsx.status.model import Status, StatusCollective, StatusResource, leaves
-from pcsx.web.watcher import fetch_state
+from pcsx.shell.web.watcher import fetch_state
 
 TIMEOUT_S: Final = 2.0
 """The timeout for the daemon. An answer that took longer counts as stale."""

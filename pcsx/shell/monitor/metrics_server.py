@@ -15,10 +15,10 @@ from urllib.parse import unquote
 from pcsx.client import Client, socket_path
 from pcsx.errors import Failed, PcsxError, Usage
 from pcsx.shell.monitor.local_services import LocalServices
-from pcsx.web.incidents import IncidentJson, incidents_in, incidents_json
-from pcsx.web.overview import overview_of
-from pcsx.web.records import ClusterRecords, with_new_events
-from pcsx.web.watcher import fetch_state
+from pcsx.shell.web.incidents import IncidentJson, incidents_in, incidents_json
+from pcsx.shell.web.overview import overview_of
+from pcsx.shell.web.records import ClusterRecords, with_new_events
+from pcsx.shell.web.watcher import fetch_state
 
 PORT: Final = 9664
 CHECKS_PORT: Final = 9665

@@ -20,10 +20,10 @@ from prompt_toolkit.keys import Keys
 from prompt_toolkit.layout import FormattedTextControl, Layout, Window
 from prompt_toolkit.styles import Style
 
+from pcsx.common.status_model import Status
 from pcsx.errors import PcsxError
 from pcsx.shell.invocation.runner import run_words
 from pcsx.shell.monitor.screen import ScreenTarget, ScreenView, events_between, rows, targets
-from pcsx.status.model import Status
 
 PERIOD_S: Final = 0.5
 EVENTS_MAX: Final = 500

@@ -11,8 +11,8 @@ from dataclasses import replace
 from typing import Final
 
 from pcsx.common.lean import dataclass
+from pcsx.common.status_model import Status, StatusNode, StatusResource, leaves
 from pcsx.shell.output.status import headline, summary_line
-from pcsx.status.model import Status, StatusNode, StatusResource, leaves
 
 Row = tuple[str, str]
 """A style (empty, `title`, `good`, `warning`, `critical`, `chosen`) and a line of text."""

@@ -9,8 +9,8 @@ from pcsx.cib.document import Cib
 from pcsx.shell.core.run import Run
 
 if TYPE_CHECKING:
+    from pcsx.common.status_model import Status
     from pcsx.pe.model import WorkingSet
-    from pcsx.status.model import Status
 
 
 def read_state(run: Run) -> tuple[Status, WorkingSet]:

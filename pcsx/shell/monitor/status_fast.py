@@ -15,7 +15,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Final, TypeGuard
 
-    from pcsx.status.model import StateReply
+    from pcsx.common.status_model import StateReply
 
 _FLAGS: Final = ("--json", "--full", "--hide-inactive")
 _COPIES: Final = ("PCSX_SHADOW", "CIB_shadow", "CIB_file")

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 from pcsx.shell.core.run import Run
 
 if TYPE_CHECKING:
-    from pcsx.status.model import SoloNode
+    from pcsx.common.status_model import SoloNode
 
 
 def solo_status(run: Run) -> SoloNode | None:

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from pcsx.readiness.model import NodeRating, Readiness
+    from pcsx.common.readiness_model import NodeRating, Readiness
 
 
 def hint_lines(readiness: Readiness, *, has_problems: bool) -> Iterator[str]:

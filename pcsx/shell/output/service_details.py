@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from pcsx.status.model import JobStatus, ServiceDetails
+    from pcsx.common.status_model import JobStatus, ServiceDetails
 
 
 def service_lines(services: Sequence[ServiceDetails]) -> list[str]:

@@ -1,4 +1,4 @@
-"""Render `pcsx status` from the cluster state as JSON (`pcsx.status.model`), called *value* here.
+"""Render `pcsx status` from the cluster state (`common/status_model.py`), called *value* here.
 
 `screen` is the short form for a terminal: the problems, each with a command to run next, then the
 resources of each node. `status_lines` is the long form, for `--full`, `--json`, and calls as `pcs`
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from typing import Final
 
     from pcsx.common.problems import Problem
-    from pcsx.status.model import (
+    from pcsx.common.status_model import (
         FencingSummary,
         Status,
         StatusNode,
@@ -83,7 +83,7 @@ def failed_units(value: Status) -> list[str]:
     if not failed:
         return []
 
-    from pcsx.services.catalog import COMMAND_AGENTS  # a healthy status needs no description
+    from pcsx.catalog.tables import COMMAND_AGENTS  # a healthy status needs no description
 
     unit_agents = ("systemd:", "service:", *map(":".join, COMMAND_AGENTS))
     return [

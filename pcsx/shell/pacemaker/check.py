@@ -13,7 +13,8 @@ from pcsx.cib.pacemaker.of_pacemaker import (
 )
 from pcsx.common import problem_kinds as kinds
 from pcsx.common.problems import Problem, new_problem
-from pcsx.readiness.model import LossForecast, NodeLoss, Readiness
+from pcsx.common.readiness_model import LossForecast, NodeLoss, Readiness
+from pcsx.common.status_model import Status
 from pcsx.readiness.pacemaker.facts import PacemakerForecast
 from pcsx.readiness.pacemaker.losses import PlannedMove
 from pcsx.readiness.parts import NEEDS_FAILOVER
@@ -24,7 +25,6 @@ from pcsx.shell.foreign.corosync_nodes import read_corosync_conf
 from pcsx.shell.output.status import signs, summary_line
 from pcsx.shell.pacemaker.cluster import PacemakerCluster
 from pcsx.shell.pacemaker.detection import find_pacemaker
-from pcsx.status.model import Status
 from pcsx.text.listing import listed
 
 _Row = tuple[NodeLoss, list[PlannedMove]]

@@ -17,6 +17,7 @@ from pcsx.cib.pacemaker.of_pacemaker import (
     without_unknown_options,
 )
 from pcsx.cib.state.triggers import exempt_triggers
+from pcsx.common.status_model import Status
 from pcsx.pe.model import WorkingSet
 from pcsx.pe.read.working_set import working_set
 from pcsx.readiness.pacemaker.assumed_status import assume_status
@@ -29,7 +30,6 @@ from pcsx.shell.pacemaker.evidence import Evidence
 from pcsx.shell.pacemaker.fence_history import find_failures, parse_status_failures
 from pcsx.shell.pacemaker.settings import parse_sbd, parse_votes
 from pcsx.status.build import PacemakerFacts, status_object
-from pcsx.status.model import Status
 from pcsx.values import count_of
 
 _QUIET_S: Final = 2.0

@@ -10,18 +10,19 @@ from typing import Final
 from pcsx.agents.find import InstalledAgents
 from pcsx.agents.invoke import Host
 from pcsx.agents.names import AgentName
+from pcsx.common.readiness_model import StartReport
 from pcsx.common.unit_names import unit_of
 from pcsx.errors import PcsxError
 from pcsx.pe.model import WorkingSet
 from pcsx.readiness.check_results import classify_unmet, compared_files
-from pcsx.readiness.machine import agents, needs
+from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.excuses import ExcuseFinder
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.units import UnitNeeds
-from pcsx.readiness.model import StartReport
 from pcsx.readiness.reports import EXCUSED, FAILED, FAULTS, UNCHECKED, empty_report
 from pcsx.readiness.rounds import add_remarks
 from pcsx.readiness.start_checks import CheckRemark, StartCheck, start_checks
+from pcsx.services import checks as agents
 from pcsx.text.redact import redacted
 from pcsx.tools.local.local_facts import facts_of_host
 from pcsx.values import is_secret

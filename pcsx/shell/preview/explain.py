@@ -19,6 +19,7 @@ import click
 from pcsx.cib.document import Cib
 from pcsx.cib.nodes.fence_reach import has_only_watchdog
 from pcsx.cib.nodes.fencing import devices_of
+from pcsx.common.status_model import FencingSummary, HeldResource
 from pcsx.errors import Failed, PcsxError, unknown
 from pcsx.pe.explain.remedies import (
     Remedy,
@@ -45,7 +46,6 @@ from pcsx.shell.core.run import Run
 from pcsx.shell.sources.memory import MemorySource
 from pcsx.status.fencing_status import awaits_lease, fencing_explanation, fencing_hold_reason
 from pcsx.status.holds import describe_hold
-from pcsx.status.model import FencingSummary, HeldResource
 
 NOT_CONFIGURED: Final = 6
 """The exit code of an agent whose parameters are missing or invalid."""

@@ -11,11 +11,11 @@ from typing import NamedTuple
 
 from pcsx.agents.types import OperationStatus
 from pcsx.common.problems import Problem
+from pcsx.common.status_model import Status, StatusFailure, StatusNode, node_named
 from pcsx.errors import Failed, unknown
 from pcsx.pe.model import WorkingSet
 from pcsx.pe.transition import MOVES, REPORTED
 from pcsx.readiness.parts import requires_failover
-from pcsx.status.model import Status, StatusFailure, StatusNode, node_named
 from pcsx.status.problems import problems
 from pcsx.status.rolling_updates import turn_problems
 

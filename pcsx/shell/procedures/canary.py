@@ -12,6 +12,7 @@ from collections.abc import Iterator, Sequence
 from datetime import datetime
 from typing import Final, NamedTuple
 
+from pcsx.catalog.tables import COMMAND_AGENTS, CONTAINER_AGENTS, SCHEDULED_AGENTS
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import nodes
 from pcsx.common.checksums import checksum_of
@@ -19,7 +20,6 @@ from pcsx.pe.health.checks import instances_on, is_checker
 from pcsx.pe.model import Primitive, WorkingSet
 from pcsx.pe.read.working_set import working_set
 from pcsx.readiness.parts import requires_failover
-from pcsx.services.catalog import COMMAND_AGENTS, CONTAINER_AGENTS, SCHEDULED_AGENTS
 from pcsx.shell.procedures.drill_plan import places_of, scores_for
 from pcsx.shell.procedures.health import required_checks
 

@@ -7,10 +7,10 @@ from collections.abc import Collection
 from typing import Final
 
 from pcsx.common.health import Condition
+from pcsx.common.readiness_model import AddressReach
 from pcsx.errors import Finding
 from pcsx.protocol import GetStatus
 from pcsx.readiness.decoding import decode_facts
-from pcsx.readiness.model import AddressReach
 from pcsx.readiness.reach_ratings import describe_target, is_silent, never_reached_problem
 from pcsx.readiness.reachability import BRIEF_S, RETRY_S, SLOW_MOVE_S
 from pcsx.shell.change.temporary import POLL_INTERVAL_S, retry

@@ -17,6 +17,7 @@ from pcsx.change.impact.verification import Scope, find_missing_parts, find_scop
 from pcsx.cib.document import Cib
 from pcsx.cib.resources.health_checks import HOLDS, ConfiguredCheck, configured
 from pcsx.common.health import STABLE_S
+from pcsx.common.status_model import Status, StatusFailure, leaves
 from pcsx.errors import Failed, NotAuthorised, Refused
 from pcsx.pe.health.checks import instances_on
 from pcsx.pe.model import Node
@@ -30,7 +31,6 @@ from pcsx.shell.procedures.clients import ClientAccess, find_moving_address
 from pcsx.shell.procedures.session import SHORT_WAIT_S, ProcedureSession, require
 from pcsx.shell.sources.live import limit_waits
 from pcsx.status.agent_health import health_problems
-from pcsx.status.model import Status, StatusFailure, leaves
 
 SOAK_S: Final = 15.0
 """Replaces `STABLE_S` where a move has the purpose of testing a node."""

@@ -17,8 +17,8 @@ from pcsx.protocol import Cleanup
 from pcsx.shell.core.run import Run
 
 if TYPE_CHECKING:
+    from pcsx.common.status_model import StatusMigration
     from pcsx.pe.model import WorkingSet
-    from pcsx.status.model import StatusMigration
 
 
 def _read_working_set(cib: Cib) -> WorkingSet | None:

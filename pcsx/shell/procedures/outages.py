@@ -9,11 +9,11 @@ from dataclasses import replace
 from typing import Final
 from urllib.parse import urlsplit
 
+from pcsx.catalog.tables import ADDRESS_AGENTS
 from pcsx.checker.attempts import attempt_of
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.tree import configuration, primitives, resource, value_of
 from pcsx.cib.resources.health_checks import Check, configured
-from pcsx.services.catalog import ADDRESS_AGENTS
 
 PROBE_INTERVAL_S: Final = 0.02
 _LOCAL_HOSTS: Final = ("localhost", "127.0.0.1", "::1", "0.0.0.0")

@@ -13,11 +13,11 @@ from typing import NamedTuple
 
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.procedures import without_drill_scores
+from pcsx.common.status_model import StatusFailure
 from pcsx.pe.model import Clone, Primitive, Role
 from pcsx.pe.read.working_set import working_set
 from pcsx.pe.schedule import decide
 from pcsx.shell.procedures.drill_plan import Scores
-from pcsx.status.model import StatusFailure
 
 
 class Repair(NamedTuple):

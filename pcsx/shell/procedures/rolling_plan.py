@@ -6,9 +6,9 @@ Only one node is updated at a time; that node holds the *turn*.
 from __future__ import annotations
 
 from pcsx.cib.edit.procedures import DRAINING, FAILED, REBOOTING, RETURNING, RUNNING
+from pcsx.common.status_model import Status, node_named
 from pcsx.shell.procedures import blockers
 from pcsx.shell.procedures.blockers import Blocker, ProcedureStatus
-from pcsx.status.model import Status, node_named
 
 
 def refusal_reason(status: Status, me: str) -> Blocker | None:

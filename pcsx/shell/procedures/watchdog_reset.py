@@ -14,6 +14,7 @@ from typing import Final
 from pcsx.change.impact.planner import PlannedOperation
 from pcsx.cib.edit import nodes
 from pcsx.cib.edit.procedures import with_watchdog_test
+from pcsx.common.status_model import DaemonNode
 from pcsx.common.watchdog_tests import TEST_DURATION, WatchdogTest, WatchdogVerdict, judge_reset
 from pcsx.errors import Failed, PcsxError
 from pcsx.protocol import CheckWatchdog, GetHardware, GetStatus, TestWatchdog
@@ -30,7 +31,6 @@ from pcsx.shell.procedures.evacuation import evacuated
 from pcsx.shell.procedures.lock import one_disruption_at_a_time
 from pcsx.shell.procedures.rollback import verified
 from pcsx.shell.procedures.session import require
-from pcsx.status.model import DaemonNode
 from pcsx.text.listing import listed
 
 REBOOT_S: Final = 600.0

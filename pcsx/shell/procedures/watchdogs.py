@@ -33,8 +33,8 @@ from pcsx.shell.change.temporary import commit_step, interruptible, retry
 from pcsx.text.listing import listed
 
 if TYPE_CHECKING:
+    from pcsx.common.status_model import DaemonNode
     from pcsx.shell.core.run import Run
-    from pcsx.status.model import DaemonNode
 
 _TIMEOUT: Final = "stonith-watchdog-timeout"
 _ENABLED: Final = "stonith-enabled"

@@ -111,7 +111,7 @@ class CommandGate:
 
 
 def _forceable_errors(session: Session) -> set[Finding]:
-    from pcsx.change.review import review_change
+    from pcsx.review import review_change
 
     return review_change(session.pending()._replace(is_forced=True)).overridden
 

@@ -33,8 +33,8 @@ from pcsx.values import score_of
 if TYPE_CHECKING:
     from pcsx.change.impact.verification import Scope
     from pcsx.cib.changes.replica import Change
+    from pcsx.common.status_model import IdleReply, StatusReply
     from pcsx.replies import ProgressMessage
-    from pcsx.status.model import IdleReply, StatusReply
 
 POLL_S: Final = 5.0
 """How often a long wait checks for resources that fail repeatedly, in seconds."""

@@ -7,13 +7,13 @@ from collections.abc import Collection, Iterator, Mapping
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Final
 
+from pcsx.catalog.tables import LOCK_MANAGERS
 from pcsx.cib.document import Cib
 from pcsx.cib.nodes.remote import NodeKind, implied_nodes
 from pcsx.cib.nodes.scsi_keys import with_numbered_keys
 from pcsx.cib.properties import attributes
 from pcsx.errors import Finding
 from pcsx.pe.output.report import shown_role
-from pcsx.services.catalog import LOCK_MANAGERS
 from pcsx.shell.output.running import read_now
 from pcsx.shell.preview.change import PlanStep, planned
 

@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterator
 from typing import Final
 
 from pcsx.agents.bundled import FENCE_AGENTS
+from pcsx.catalog.tables import LOCK_MANAGERS
 from pcsx.cib.alerting import bundled_alerts
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import procedures
@@ -18,7 +19,6 @@ from pcsx.cib.resources import health_checks as checks
 from pcsx.cib.validation.unsupported_agents import sbd_devices
 from pcsx.errors import Finding
 from pcsx.pe.model import Bundle
-from pcsx.services.catalog import LOCK_MANAGERS
 from pcsx.shell.output.running import read_now
 
 CODE: Final = "pacemaker-lacks"

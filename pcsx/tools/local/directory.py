@@ -151,7 +151,7 @@ def install(directory: str, *, python: str = "") -> None:
 
 
 def _script(name: str, python: str, compiled: str) -> str:
-    full_command = shlex.join([*python_command(), "-m", "pcsx.tools.main", name])
+    full_command = shlex.join([*python_command(), "-m", "pcsx.tool_main", name])
     if name not in IN_THE_DAEMON:
         return f'#!/bin/sh\nexec {full_command} "$@"\n'
     launcher_command = shlex.join([python, "-I", "-S", compiled, *python_command(), name])

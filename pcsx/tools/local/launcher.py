@@ -215,7 +215,7 @@ if __name__ == "__main__":
     exit_status = None if name == "crm_mon" and isatty(1) else main(name, arguments)
     if exit_status is None:
         try:
-            execv(python, [python, path_option, "-m", "pcsx.tools.main", name, *arguments])
+            execv(python, [python, path_option, "-m", "pcsx.tool_main", name, *arguments])
         except OSError as fault:  # XML that is too long for an argument
             sys.stderr.write(unreached(name, str(fault)))
         exit_status = DISCONNECTED

@@ -15,10 +15,10 @@ from typing import Final
 from pcsx.agents.bundled.facts import QUERIES, QUESTIONS, drop_probed_blocks, virsh
 from pcsx.agents.invoke import Host, base_environment
 from pcsx.agents.types import Invocation
+from pcsx.catalog.tables import SERVICE_QUERIES
 from pcsx.errors import Failed, TimedOut
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.start_checks import TIMEOUT_MS
-from pcsx.services.catalog import SERVICE_QUERIES
 from pcsx.tools.local.run_here import run_here
 
 _UNIT_PROPERTIES: Final = (

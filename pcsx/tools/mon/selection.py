@@ -8,9 +8,9 @@ from typing import Final, NamedTuple
 
 from pcsx.cib.document import Cib
 from pcsx.common.lean import dataclass
+from pcsx.common.status_model import FencingCase
 from pcsx.pe.model import FailedOperation, Resource, Role, WorkingSet
 from pcsx.pe.read.working_set import read_constraints
-from pcsx.status.model import FencingCase
 from pcsx.tools.arguments import Arguments
 from pcsx.tools.exits import ToolError
 from pcsx.tools.fencings import event_status

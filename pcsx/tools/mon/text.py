@@ -7,10 +7,10 @@ from typing import Final
 
 from pcsx.cib.objects import HistoryOperation
 from pcsx.cib.state.tickets import is_granted, is_standby
+from pcsx.common.status_model import FencingCase
 from pcsx.pe.model import FailedOperation, WorkingSet
 from pcsx.pe.output.report import health_of, instance_counts, node_status
 from pcsx.pe.output.status_details import RESULTS, STATES, shown_attributes
-from pcsx.status.model import FencingCase
 from pcsx.text.plain_text import one_line
 from pcsx.text.redact import masked
 from pcsx.tools.arguments import Arguments

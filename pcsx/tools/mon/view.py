@@ -8,8 +8,8 @@ from datetime import datetime
 from pcsx.cib.document import Cib
 from pcsx.cib.state.tickets import dependents_of, states_of
 from pcsx.common.lean import dataclass
+from pcsx.common.status_model import FencingCase
 from pcsx.pe.model import Node, WorkingSet
-from pcsx.status.model import FencingCase
 from pcsx.tools.markup import time_text
 from pcsx.tools.mon.selection import ALL, Selection
 

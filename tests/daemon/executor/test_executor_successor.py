@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from pcsx.catalog.vm import VIRTUAL_DOMAIN, VM_AGENT
 from pcsx.daemon.effects import Spawn
-from pcsx.services.vm.service import VIRTUAL_DOMAIN, VM_AGENT
 from tests.daemon.executor.executor_support import Rig
 from tests.pe.small import cluster, decided, history, operation, primitive
 

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from pcsx.cib.nodes.fencing import Device
-from pcsx.common.sbd_report import ATTRIBUTE, ReaderReport
+from pcsx.cib.state.sbd_report import ATTRIBUTE, ReaderReport
 from pcsx.daemon.state.sbd_readers import SbdReaders
 from tests.daemon.fencing.fencer_support import Rig
 from tests.sim.cluster import configuration

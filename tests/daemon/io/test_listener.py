@@ -17,10 +17,10 @@ from threading import Event
 
 import pytest
 
-from pcsx.common.group_wire import pack_send
 from pcsx.daemon.events import Caller, ClientGone, Requested
 from pcsx.daemon.io import listener
 from pcsx.daemon.io.listener import Listener, caller_of
+from pcsx.group_wire import pack_send
 from pcsx.protocol import HEADER, GroupSend, pack
 from tests.waiting import in_time
 

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from pcsx.agents.command_unit import APP_AGENT
 from pcsx.agents.invoke import Call, Host, invocation_of
 from pcsx.agents.types import Exit, Invocation, UnitTask
 from pcsx.common.start_guards import find_guards
@@ -17,7 +18,6 @@ from pcsx.daemon.io.children import boottime_ms
 from pcsx.daemon.io.guard_files import GuardFiles
 from pcsx.daemon.io.units import Units
 from pcsx.daemon.remote.inside import call_inside
-from pcsx.services.app.config import APP_AGENT
 from tests.daemon.io.fake_systemd import FakeManager
 from tests.waiting import TimedOut
 

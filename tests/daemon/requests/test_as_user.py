@@ -103,7 +103,7 @@ def test_reader_cannot_change_a_running_cluster():
             assert ran.returncode == 0, ran.stderr
 
         def status(user, line):
-            module = "pcsx" if line.startswith(("property", "status")) else "pcsx.tools.main"
+            module = "pcsx" if line.startswith(("property", "status")) else "pcsx.tool_main"
             env = {**os.environ, "CIB_user": user, "PCSX_SOCKET": str(daemons["n1"].socket)}
             words = [sys.executable, "-m", module, *line.split()]
             return subprocess.run(words, env=env, capture_output=True, check=False).returncode

@@ -6,8 +6,8 @@ from random import Random
 
 import pytest
 
-from pcsx.common.group_wire import Arrived
 from pcsx.daemon.services.services import Services
+from pcsx.group_wire import Arrived
 from pcsx.protocol import GroupJoin, GroupLeave, GroupSend
 from pcsx.ring.port import ViewId
 from pcsx.ring.transport.frames import Boot

@@ -7,13 +7,13 @@ from dataclasses import replace
 import pytest
 from lxml import etree
 
+from pcsx.common.status_model import leaves
 from pcsx.daemon.state.messages import LostNode, NodeStatus
 from pcsx.daemon.state.node_states import NodeHistory, NodeStatusTable, NodeTable, failed
 from pcsx.daemon.state.records import ActionOrder, OpRecord
 from pcsx.daemon.state.watchdog_attribute import WATCHDOG
 from pcsx.ring.transport.frames import Boot, ReachReason
 from pcsx.status.build import status_object
-from pcsx.status.model import leaves
 from pcsx.values import NodeName
 from tests.pe import small
 

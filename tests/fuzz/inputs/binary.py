@@ -18,10 +18,10 @@ from typing import Any, Union, get_args, get_origin, get_type_hints
 from lxml import etree
 
 from pcsx.agents.metadata import parse_metadata
-from pcsx.common.group_wire import pack_send, read_send
 from pcsx.daemon.services import services
 from pcsx.daemon.state import ledger, messages
 from pcsx.errors import PcsxError
+from pcsx.group_wire import pack_send, read_send
 from pcsx.protocol import GroupSend
 from pcsx.ring import codec
 from pcsx.ring import messages as ring_messages

@@ -8,8 +8,8 @@ from pcsx.pe.explain.why import Explainer
 from pcsx.pe.read.working_set import working_set
 from pcsx.pe.schedule import decide
 from pcsx.pe.transitions.run import Perform, RunBegins, TransitionRun
-from pcsx.readiness.guest_memory import memory_warnings
 from pcsx.readiness.partial_forecast import update_forecast
+from pcsx.services.vm.memory_warnings import memory_warnings
 from pcsx.status.build import status_object
 from pcsx.values import Now
 from tests.pe import small

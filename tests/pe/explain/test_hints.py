@@ -5,12 +5,12 @@ from __future__ import annotations
 import pytest
 
 from pcsx.cib.document import Cib
+from pcsx.common.status_model import leaves
 from pcsx.pe.explain.hints import StopReason, first_reason
 from pcsx.pe.explain.why import Explainer
 from pcsx.pe.read.working_set import working_set
 from pcsx.pe.schedule import decide
 from pcsx.status.build import status_object
-from pcsx.status.model import leaves
 from tests.pe.small import NOON, clone, cluster, order, primitive, started, stopped
 
 

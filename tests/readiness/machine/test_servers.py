@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from pcsx.agents.invoke import Host
-from pcsx.readiness.machine.agents import server_of
+from pcsx.services.checks import server_of
 from pcsx.tools.local.local_facts import facts_of_host
 
 ANY = "0.0.0.0"

@@ -6,9 +6,9 @@ import shlex
 
 import pytest
 
+from pcsx.agents.command_unit import Application, unit_name
 from pcsx.cib.edit.read import every_parameter
 from pcsx.cib.resources.health_checks import configured
-from pcsx.services.app.config import Application, unit_name
 from pcsx.text.redact import redacted_words
 from tests.shell.support import Shell
 

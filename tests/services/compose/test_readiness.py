@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.readiness.machine import agents
+from pcsx.catalog.compose import COMPOSE_AGENT
 from pcsx.readiness.start_checks import StartCheck
+from pcsx.services import checks as agents
 from pcsx.services.compose.config_stack import StackFault, StackInspection
-from pcsx.services.compose.service import COMPOSE_AGENT
 from tests.services.compose.node_support import FILES, SHOP, fake_node
 
 STACK = StartCheck("shop", COMPOSE_AGENT, (("file", "/srv/shop/compose.yaml"),))

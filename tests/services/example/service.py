@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from pcsx.services.model import Provides, ServiceAgent, ServiceDescription
+from pcsx.catalog.model import Provides, ServiceAgent, ServiceDescription
 
 SERVICE: Final = ServiceDescription(
     agents=(

@@ -2,10 +2,10 @@
 
 import pytest
 
+from pcsx.catalog.hetzner import ADDRESS_AGENT
 from pcsx.cib.edit import resources
 from pcsx.errors import Refused
 from pcsx.services.hetzner.config import FENCE_AGENT
-from pcsx.services.hetzner.service import ADDRESS_AGENT
 from pcsx.shell.services.hetzner.via import VIA
 from tests.services.hetzner.cloud_support import EMPTY_CIB
 

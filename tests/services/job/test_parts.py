@@ -6,9 +6,9 @@ import shlex
 
 import pytest
 
+from pcsx.catalog.job import JOB_AGENT
 from pcsx.cib.edit.read import agent_of, every_parameter
 from pcsx.services.job.config import Job, first_command_of
-from pcsx.services.job.service import JOB_AGENT
 from pcsx.shell.services.app.recipe import RECIPE
 from pcsx.shell.services.job.parts import ScheduledJob
 from tests.services.compose.node_support import fake_node

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from pcsx.errors import Refused
-from pcsx.readiness.machine import agents
 from pcsx.readiness.start_checks import StartCheck
+from pcsx.services import checks as agents
 from pcsx.shell.services.recipes.catalog import RECIPES
 from pcsx.shell.services.recipes.survey import NodeSurvey
 from tests.services.recipes.replicated_recipes_support import (

@@ -10,13 +10,13 @@ from xml.sax.saxutils import quoteattr
 import pytest
 
 from pcsx.agents.bundled.facts import backing_file
+from pcsx.catalog.vm import VIRTUAL_DOMAIN, VM_AGENT
 from pcsx.cib.document import Cib
 from pcsx.errors import Failed, Severity
-from pcsx.readiness.machine import agents
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.start_checks import StartCheck
+from pcsx.services import checks as agents
 from pcsx.services.vm.domain_xml import compact_xml, indented_xml
-from pcsx.services.vm.service import VIRTUAL_DOMAIN, VM_AGENT
 from pcsx.shell.crm import read
 from pcsx.shell.services.recipes.catalog import RECIPES
 from pcsx.shell.services.recipes.survey import NodeSurvey

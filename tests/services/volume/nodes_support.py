@@ -7,11 +7,11 @@ from dataclasses import dataclass, field
 
 import pytest
 
+from pcsx.agents import command_unit as config
 from pcsx.cib.edit.properties import set_properties
 from pcsx.errors import Failed
 from pcsx.protocol import QuorumInfo
 from pcsx.readiness.machine.facts import MachineFacts
-from pcsx.services.app import config
 from pcsx.services.volume import settings
 from pcsx.services.volume.configured import find_volumes
 from pcsx.services.volume.record import VolumeCopy, VolumeRecord, record_name

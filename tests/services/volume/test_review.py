@@ -9,9 +9,9 @@ import pytest
 
 from pcsx.change.facts import PendingChange
 from pcsx.change.impact.guard import GuardResult
-from pcsx.change.review import Review
 from pcsx.cib.security.controls import Controls
 from pcsx.readiness.start_checks import start_checks
+from pcsx.review import Review
 from tests.change.support import live
 from tests.services.volume.nodes_support import DIRECTORY, RECIPE, SHOP, content, site
 

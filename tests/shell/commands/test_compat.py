@@ -147,7 +147,7 @@ def test_a_role_that_removes_the_certificates_of_a_quorum_device_goes_on(shell: 
 
 def test_a_reader_that_has_seen_enough_is_no_fault(shell: Shell):
     shell.must("property set stonith-enabled=false")
-    name = "from pcsx.tools.main import main; import sys; sys.exit(main('crm_mon', ['-1']))"
+    name = "from pcsx.tool_main import main; import sys; sys.exit(main('crm_mon', ['-1']))"
     ran = subprocess.run(
         f"{sys.executable} -c {shlex.quote(name)} | true",
         shell=True,

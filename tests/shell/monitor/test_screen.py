@@ -9,8 +9,8 @@ from typing import Any
 from hypothesis import given
 from hypothesis import strategies as st
 
+from pcsx.shell.monitor.metrics import metrics
 from pcsx.shell.monitor.screen import KEYS, ScreenTarget, ScreenView, events_between, rows, targets
-from pcsx.shell.output.metrics import metrics
 from pcsx.status.build import status_object
 from tests.pe.small import NOON, cluster
 

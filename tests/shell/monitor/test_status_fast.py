@@ -160,5 +160,5 @@ def test_it_loads_neither_click_nor_lxml_nor_the_engine(daemon: Daemon) -> None:
     loaded = set(ran.stderr.split())
     assert "web: 1 of 2 nodes online" in ran.stdout
     large = {"click", "lxml", "dataclasses", "inspect", "pcsx.cli", "pcsx.pe", "pcsx.cib"}
-    large |= {"typing", "pcsx.status.model"}  # with these, it takes almost twice as long
+    large |= {"typing", "pcsx.common.status_model"}  # with these, it takes almost twice as long
     assert sorted(loaded & large) == []

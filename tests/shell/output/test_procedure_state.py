@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pcsx.cib.edit import procedures
-from pcsx.shell.output.metrics import metrics
+from pcsx.shell.monitor.metrics import metrics
 from pcsx.shell.output.status import screen
 from pcsx.status.build import status_object
 from tests.pe.assign.network_checks_support import checked

@@ -9,6 +9,7 @@ import pytest
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import nodes, procedures
 from pcsx.cib.edit.procedures import Turn
+from pcsx.common.status_model import DcWait
 from pcsx.errors import Failed
 from pcsx.pe.simulation.injections import InjectedEvents
 from pcsx.pe.simulation.whatif import inject_events
@@ -20,7 +21,6 @@ from pcsx.shell.procedures.outages import downtime_checks
 from pcsx.shell.procedures.recovery_plan import next_repair
 from pcsx.status.build import status_object
 from pcsx.status.dc_waits import fencing_wait, plain_wait
-from pcsx.status.model import DcWait
 from tests.shell.procedures.plans_support import NOON, location, pairs, primitive, running
 
 

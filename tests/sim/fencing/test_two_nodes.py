@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.common.sbd_report import ATTRIBUTE, ReaderReport
+from pcsx.cib.state.sbd_report import ATTRIBUTE, ReaderReport
 from pcsx.daemon import events
 from pcsx.daemon.fencing.pair import total_priority
 from pcsx.daemon.state.node_states import NodeHistory

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from pcsx.common.readiness_model import SourceDigest
 from pcsx.daemon import effects
 from pcsx.protocol import CheckReadiness
-from pcsx.readiness.model import SourceDigest
 from pcsx.readiness.redaction import without_details
 from pcsx.readiness.reports import collect_remarks
 from tests.sim.planning import POWER, WEB, Planning

@@ -9,7 +9,7 @@ import pytest
 from lxml import etree
 
 from pcsx.protocol import Fence, NextChange, NodeStop, QuorumUpdate
-from pcsx.web.incidents import incidents_in
+from pcsx.shell.web.incidents import incidents_in
 from tests.sim.outages import problems_on
 from tests.sim.planning import Planning
 from tests.sim.reporting.event_history_support import (

@@ -12,8 +12,8 @@ from pcsx.daemon.alerts.alert_events import AlertEvents
 from pcsx.daemon.fencing.lease_cases import LeaseCases
 from pcsx.daemon.state.ledger import Fencing
 from pcsx.protocol import FenceHistory
-from pcsx.web.incidents import incidents_in, incidents_json
-from pcsx.web.overview import overview_of
+from pcsx.shell.web.incidents import incidents_in, incidents_json
+from pcsx.shell.web.overview import overview_of
 from tests.sim.chaos import RESOURCES
 from tests.sim.cluster import Cluster
 from tests.sim.fencing.watchdog_support import WATCHDOG_MS, cut_off, place_of, watched

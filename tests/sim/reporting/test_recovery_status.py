@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import re
 
+from pcsx.common.status_model import leaves
 from pcsx.daemon import events
 from pcsx.daemon.requests.tools import facts_of
 from pcsx.protocol import ConfirmFence
 from pcsx.shell.output.status import screen
-from pcsx.status.model import leaves
 from tests.sim.chaos import RESOURCES
 from tests.sim.cluster import Cluster, set_property
 from tests.sim.faults import Faults

@@ -7,8 +7,8 @@ from contextlib import nullcontext
 import pytest
 
 from pcsx.agents.types import Exit
+from pcsx.catalog.tables import ADAPTERS
 from pcsx.common.health import AgentHealth, ReplicaState
-from pcsx.services.catalog import ADAPTERS
 from pcsx.shell.procedures import machine as local_machine
 from tests.sim.planning import POWER, Planning
 

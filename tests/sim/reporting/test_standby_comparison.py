@@ -7,9 +7,9 @@ from dataclasses import replace
 import pytest
 
 from pcsx.cib.document import Cib
+from pcsx.common.readiness_model import DiskTraits
 from pcsx.daemon import effects
 from pcsx.protocol import CheckReadiness
-from pcsx.readiness.model import DiskTraits
 from pcsx.readiness.redaction import without_details
 from pcsx.readiness.reports import find_failing_starts
 from pcsx.shell.agents.precheck import check_starts

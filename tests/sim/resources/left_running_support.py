@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from lxml import etree
 
+from pcsx.common.status_model import leaves
 from pcsx.daemon import events
 from pcsx.status.build import status_object
-from pcsx.status.model import leaves
 from tests.sim.chaos import EXCLUSIVE, RESOURCES
 from tests.sim.cluster import Cluster, set_property
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 import pytest
 
 from pcsx.agents.types import Exit
+from pcsx.catalog.tables import ADAPTERS, WRITE_PROBES
 from pcsx.cib.state.status import WAITS_FOR_STORAGE
 from pcsx.common.health import AgentHealth, Condition, critical
 from pcsx.daemon.readiness import suspended_storage, write_probes
 from pcsx.protocol import Tool
-from pcsx.services.catalog import ADAPTERS, WRITE_PROBES
 from tests.sim.agents import AgentCall, AgentModel
 from tests.sim.cluster import Cluster
 from tests.sim.planning import POWER

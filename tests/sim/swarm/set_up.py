@@ -8,7 +8,7 @@ from typing import Final
 from lxml import etree
 
 from pcsx.cib.new_cluster import DEFAULTS_PREFIX, RESOURCE_DEFAULTS
-from pcsx.common.sbd_report import ATTRIBUTE, ReaderReport
+from pcsx.cib.state.sbd_report import ATTRIBUTE, ReaderReport
 from pcsx.protocol import QuorumUpdate, TicketSet, Tool
 from tests.sim.agents import AgentCall, AgentModel
 from tests.sim.cluster_faults import Scene

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from pcsx.tool_main import main
 from pcsx.tools.local import launcher, limits
-from pcsx.tools.main import main
 from tests.shell.support import EMPTY, Shell, shell
 
 __all__ = ["shell"]
@@ -126,7 +126,7 @@ def test_an_agent_finds_the_primary_in_a_pipe(tmp_path: Path):
     cib = tmp_path / "cib.xml"
     states = STATE.format(n=1, op="promote") + STATE.format(n=2, op="start")
     cib.write_text(PROMOTED.format(states))
-    call = f"CIB_file=<(cat {cib}) {sys.executable} -m pcsx.tools.main crm_mon -1 --output-as=xml"
+    call = f"CIB_file=<(cat {cib}) {sys.executable} -m pcsx.tool_main crm_mon -1 --output-as=xml"
     done = subprocess.run(["bash", "-c", call], capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
     assert re.search(r'<resource.*id="db".* role="Promoted".* active="true"', done.stdout)

@@ -12,7 +12,7 @@ import subprocess
 from pathlib import Path
 
 from pcsx.agents import bundled
-from pcsx.services.app.config import PARAMETERS, Application, unit_name
+from pcsx.agents.command_unit import PARAMETERS, Application, unit_name
 from pcsx.services.ocf.call import (
     FAILED,
     NO_PERMISSION,

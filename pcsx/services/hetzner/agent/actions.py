@@ -18,6 +18,7 @@ from functools import cached_property
 from ipaddress import ip_address
 from typing import Final
 
+from pcsx.catalog.model import UNAVAILABLE
 from pcsx.services.hetzner.agent.addresses import (
     AliasAddress,
     CloudAddress,
@@ -31,7 +32,6 @@ from pcsx.services.hetzner.agent.identity import require_own_server
 from pcsx.services.hetzner.agent.project import CloudServer, HetznerProject, poll_interval_s
 from pcsx.services.hetzner.agent.secret import resolve_token
 from pcsx.services.hetzner.config import ENABLE_COMMAND
-from pcsx.services.model import UNAVAILABLE
 from pcsx.services.ocf.call import NOT_CONFIGURED, NOT_INSTALLED, ActionFailed, get_parameter
 from pcsx.services.virtual_ip.agent.route.actions import run_action
 from pcsx.services.virtual_ip.agent.route.mover import (

@@ -9,11 +9,11 @@ from pathlib import Path
 from typing import Final
 from xml.etree import ElementTree
 
+from pcsx.agents.command_unit import STOP_TIMEOUT
 from pcsx.client import Client, socket_path
 from pcsx.common.job_runs import JobRecord
 from pcsx.errors import NotAuthorised, PcsxError
 from pcsx.protocol import GetCib, GetJobRecord
-from pcsx.services.app.config import STOP_TIMEOUT
 from pcsx.services.job.config import (
     DRAIN_TIMEOUT,
     PARAMETERS,

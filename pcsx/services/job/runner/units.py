@@ -8,11 +8,12 @@ import time
 from pathlib import Path
 from typing import Final
 
+from pcsx.agents.command_unit import Application
+from pcsx.catalog.job import TIMER_QUERY
 from pcsx.client import socket_path
 from pcsx.common.checksums import checksum_of
 from pcsx.common.job_runs import JobRecord, next_run_s
 from pcsx.readiness.machine.unit_stops import parse_seconds
-from pcsx.services.app.config import Application
 from pcsx.services.job.config import (
     Job,
     TimerSettings,
@@ -24,7 +25,6 @@ from pcsx.services.job.config import (
 from pcsx.services.job.runner.calendar import adjust_for_daylight_saving
 from pcsx.services.job.runner.plan import JobPlan, remove_plan, write_plan, write_script
 from pcsx.services.job.runner.systemd import UNIT_DIRECTORY, systemctl
-from pcsx.services.job.service import TIMER_QUERY
 from pcsx.services.ocf.call import NOT_INSTALLED, ActionFailed
 
 _ENTRY_POINT: Final = Path(__file__).with_name("__main__.py")

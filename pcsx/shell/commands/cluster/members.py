@@ -18,6 +18,7 @@ from typing import Final
 from pcsx.agents.locales import untranslated
 from pcsx.change.intent import Intent
 from pcsx.client import Client
+from pcsx.common.status_model import DaemonNode
 from pcsx.errors import (
     Failed,
     Finding,
@@ -50,7 +51,6 @@ from pcsx.shell.commands.cluster import tokens
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
-from pcsx.status.model import DaemonNode
 from pcsx.values import parse_duration_ms
 
 JOIN_S: Final = 60.0

@@ -10,6 +10,7 @@ from datetime import UTC, datetime
 from pcsx.change.intent import Intent
 from pcsx.cib.document import Cib
 from pcsx.client import Client
+from pcsx.common.status_model import DaemonNode, StatusReply
 from pcsx.errors import (
     Failed,
     Finding,
@@ -33,7 +34,6 @@ from pcsx.shell.core.words import CommandGroup
 from pcsx.shell.procedures.evacuation import leaving
 from pcsx.shell.procedures.leaving import staying
 from pcsx.shell.procedures.lock import one_disruption_at_a_time
-from pcsx.status.model import DaemonNode, StatusReply
 
 
 def register(node: CommandGroup) -> None:

@@ -6,11 +6,11 @@ from dataclasses import asdict
 from datetime import UTC, datetime
 from typing import Final
 
+from pcsx.catalog.tables import GUEST_AGENTS
 from pcsx.change.intent import Intent
 from pcsx.cib.edit import checks, read
 from pcsx.cib.resources.health_checks import PREFIX, Check, ConfiguredCheck, configured, from_words
 from pcsx.errors import Failed, Finding, Refused
-from pcsx.services.catalog import GUEST_AGENTS
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup

@@ -13,8 +13,8 @@ from pcsx.shell.core.words import CommandGroup
 from pcsx.text.listing import listed
 
 if TYPE_CHECKING:
+    from pcsx.common.readiness_model import StartReport
     from pcsx.readiness.drift import Drift
-    from pcsx.readiness.model import StartReport
     from pcsx.shell.nodes.config_copy import ConfigCopier, PlannedCopy
 
 BACKUP_ROOT: Final = "/var/lib/pcsx-replaced"

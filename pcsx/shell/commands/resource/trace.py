@@ -15,13 +15,13 @@ from pcsx.cib.document import Cib
 from pcsx.cib.edit import read, resources, traces
 from pcsx.cib.resources.agents import ALL, TRACE
 from pcsx.common.history_model import EventKind, OperationOutput
+from pcsx.common.status_model import StatusFailure
 from pcsx.pe.transition import REPORTED
 from pcsx.shell.base.called import is_called
 from pcsx.shell.commands.resource.history import diaries
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
-from pcsx.status.model import StatusFailure
 from pcsx.text.typed_json import decode
 
 _LONG_AGO: Final = "1970-01-01T00:00:00+00:00"

@@ -15,7 +15,7 @@ from pcsx.shell.nodes import lone_node
 from pcsx.shell.output.dangers import OFF_WARNING
 
 if TYPE_CHECKING:
-    from pcsx.status.model import FencingCase
+    from pcsx.common.status_model import FencingCase
 
 
 def register(level: CommandGroup) -> None:

@@ -17,7 +17,7 @@ from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 
 if TYPE_CHECKING:
-    from pcsx.status.model import DaemonNode
+    from pcsx.common.status_model import DaemonNode
 
 
 def register(level: CommandGroup) -> None:

@@ -8,6 +8,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Final
 
+from pcsx.agents.command_unit import APP_AGENT, PARAMETERS, Application
+from pcsx.catalog.compose import COMPOSE_AGENT
+from pcsx.catalog.job import JOB_AGENT
 from pcsx.cib.changes.equivalence import without
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import tree
@@ -18,10 +21,7 @@ from pcsx.errors import Finding, PcsxError, Refused
 from pcsx.readiness.machine import unit_stops
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
-from pcsx.services.app.config import APP_AGENT, PARAMETERS, Application
 from pcsx.services.app.readiness import UNWATCHED, is_unwatched
-from pcsx.services.compose.service import COMPOSE_AGENT
-from pcsx.services.job.service import JOB_AGENT
 from pcsx.shell.crm.lexer import quote
 from pcsx.shell.services.recipes.common_parts import GroupPart, UnitServer
 from pcsx.shell.services.recipes.part import CheckPart, Gathered, RecipePart

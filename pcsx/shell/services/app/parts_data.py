@@ -13,13 +13,13 @@ from glob import escape
 from posixpath import basename, dirname, join, normpath
 from typing import Final
 
+from pcsx.catalog.tables import STATEFUL_TYPES
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.read import agent_of
 from pcsx.errors import Finding, PcsxError
 from pcsx.readiness.machine import data_files
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import is_within
-from pcsx.services.catalog import STATEFUL_TYPES
 from pcsx.services.compose.launchers import list_commands, read_unit
 from pcsx.shell.services.recipes.part import Gathered, RecipePart
 from pcsx.shell.services.recipes.template import Values

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from pcsx.services.app.config import STOP_TIMEOUT
+from pcsx.agents.command_unit import STOP_TIMEOUT
 from pcsx.services.job.config import DRAIN_TIMEOUT
 from pcsx.shell.services.app.parts import HINT, ApplicationGroup, ApplicationServer
 from pcsx.shell.services.app.parts_data import DataChoice

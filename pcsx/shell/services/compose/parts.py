@@ -10,6 +10,7 @@ from datetime import UTC, datetime, timedelta
 from posixpath import basename, dirname, join, normpath, splitext
 from typing import Final
 
+from pcsx.catalog.compose import COMPOSE_AGENT
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.read import agent_of, every_parameter
 from pcsx.errors import Finding, PcsxError, Refused
@@ -17,7 +18,6 @@ from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.services.compose import launchers
 from pcsx.services.compose.config import DOCKER, PARAMETERS, PODMAN, StackSettings
 from pcsx.services.compose.config_stack import Stack, StackInspection
-from pcsx.services.compose.service import COMPOSE_AGENT
 from pcsx.services.compose.stack_facts import describe_fault, inspect_stack
 from pcsx.shell.crm.lexer import quote
 from pcsx.shell.services.compose.parts_data import StackData

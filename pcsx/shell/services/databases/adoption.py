@@ -20,6 +20,7 @@ from pcsx.cib.edit.delete import delete
 from pcsx.cib.edit.properties import properties
 from pcsx.cib.edit.tree import by_id
 from pcsx.cib.resources.health_checks import Check, ConfiguredCheck
+from pcsx.common.status_model import Status, StatusPrimitive, leaves
 from pcsx.errors import Failed, Finding, PcsxError
 from pcsx.protocol import Cleanup, Confirm, MoveDeadline
 from pcsx.services.ocf.call import NOT_INSTALLED
@@ -50,7 +51,6 @@ from pcsx.shell.services.databases.handover import (
 )
 from pcsx.shell.services.recipes.template import Values
 from pcsx.shell.sources.live import LiveSource
-from pcsx.status.model import Status, StatusPrimitive, leaves
 from pcsx.text.json_input import json_value
 from pcsx.text.listing import listed
 from pcsx.text.typed_json import decode

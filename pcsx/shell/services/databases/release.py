@@ -8,6 +8,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Set
 from typing import Final
 
+from pcsx.catalog.model import parse_key
+from pcsx.catalog.tables import ADDRESS_AGENTS, ADDRESS_MOVERS, DATABASE_AGENTS
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import read, resources
 from pcsx.cib.objects.base import attributes_of
@@ -16,8 +18,6 @@ from pcsx.cib.resources.agents import virtual_ip_in
 from pcsx.errors import Failed, unknown
 from pcsx.pe.read.parameters import params_of
 from pcsx.replies import AgentReply
-from pcsx.services.catalog import ADDRESS_AGENTS, ADDRESS_MOVERS, DATABASE_AGENTS
-from pcsx.services.model import parse_key
 from pcsx.services.ocf.handover import ReleasedServer
 from pcsx.services.ocf.tools import is_with_primary
 from pcsx.shell.change.temporary import commit_step, outliving_terminal

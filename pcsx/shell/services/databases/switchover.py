@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
+from pcsx.catalog.model import parse_key
+from pcsx.catalog.tables import DATABASE_AGENTS
 from pcsx.cib.edit import read
 from pcsx.cib.properties.attributes import outermost, transient_attributes
 from pcsx.errors import Failed
-from pcsx.services.catalog import DATABASE_AGENTS
-from pcsx.services.model import parse_key
 from pcsx.services.postgresql.agent.replica import SCORE
 from pcsx.shell.core.run import Run
 from pcsx.shell.services.postgresql.commands.database import (

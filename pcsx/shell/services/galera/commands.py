@@ -5,11 +5,11 @@ from __future__ import annotations
 import time
 from typing import Final
 
+from pcsx.catalog.galera import SERVER_AGENT
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import moves, read, resources, tree
 from pcsx.errors import Failed, TimedOut
 from pcsx.services.galera.config import OPTIONAL, REQUIRED
-from pcsx.services.galera.service import SERVER_AGENT
 from pcsx.shell.change.temporary import temporary_change
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup

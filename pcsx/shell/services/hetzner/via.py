@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import Final
 
+from pcsx.catalog.hetzner import ADDRESS_AGENT
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import read
 from pcsx.services.hetzner.agent.identity import is_in_range
 from pcsx.services.hetzner.config import ENABLE_COMMAND, FENCE_AGENT
-from pcsx.services.hetzner.service import ADDRESS_AGENT
 from pcsx.shell.services.recipes.template import Values, invalid_value
 from pcsx.shell.services.virtual_ip.via import Provider
 

@@ -6,6 +6,7 @@ import math
 import time
 from typing import Final
 
+from pcsx.catalog.job import JOB_AGENT
 from pcsx.change.intent import Intent
 from pcsx.cib.edit import tree
 from pcsx.cib.edit.read import agent_of, agents_everywhere, require_resource
@@ -13,7 +14,6 @@ from pcsx.common.job_runs import JobRecord, JobRun
 from pcsx.errors import Failed, TimedOut
 from pcsx.protocol import GetJobRecord, GetStatus, RunAgent
 from pcsx.services.job.rules import clear_troubles, rewind_to
-from pcsx.services.job.service import JOB_AGENT
 from pcsx.services.job.swapping import swap_record
 from pcsx.shell.context import WAIT_S
 from pcsx.shell.core.run import Run

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import Final
 
+from pcsx.catalog.job import JOB_AGENT
 from pcsx.cib.changes.equivalence import without
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import tree
@@ -16,7 +17,6 @@ from pcsx.readiness.machine import unit_stops
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.services.compose.launchers import find_unit_launch, read_unit
 from pcsx.services.job.config import PARAMETERS, SCHEDULE_PARAMETERS, Job, TimerSettings
-from pcsx.services.job.service import JOB_AGENT
 from pcsx.shell.crm.lexer import quote
 from pcsx.shell.services.recipes.part import Gathered, RecipePart
 from pcsx.shell.services.recipes.template import (

@@ -6,10 +6,10 @@ import secrets
 from collections.abc import Sequence
 from typing import Final
 
+from pcsx.catalog.postgresql import AGENT
 from pcsx.cib.document import Cib
 from pcsx.errors import Finding, Refused
 from pcsx.readiness.machine.facts import MachineFacts
-from pcsx.services.postgresql.service import AGENT
 from pcsx.shell.services.recipes.part import DatabasePart, Gathered
 from pcsx.shell.services.recipes.recipe import Recipe
 from pcsx.shell.services.recipes.template import (

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from pcsx.errors import Finding, Refused
-from pcsx.services.catalog import import_from_services
+from pcsx.services.discovery import import_from_services
 from pcsx.shell.crm import shapes
 from pcsx.shell.services.recipes.part import RecipePart
 from pcsx.shell.services.recipes.recipe import Recipe

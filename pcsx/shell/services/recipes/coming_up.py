@@ -11,11 +11,12 @@ from contextlib import suppress
 from typing import Final
 
 from pcsx.agents.invoke import unit_of_resource
+from pcsx.catalog.tables import ADDRESS_AGENTS, ADDRESS_MOVERS
 from pcsx.common.health import STABLE_S, ReplicaState
+from pcsx.common.status_model import DaemonNode
 from pcsx.errors import Failed, PcsxError, TimedOut
 from pcsx.pe.model import Clone, Primitive, Role
 from pcsx.protocol import GetStatus, WaitIdle
-from pcsx.services.catalog import ADDRESS_AGENTS, ADDRESS_MOVERS
 from pcsx.shell.agents.last_output import output_of_failed
 from pcsx.shell.change.waiting import wait_for_wanted, wait_only_for_affected
 from pcsx.shell.context import WAIT_S
@@ -25,7 +26,6 @@ from pcsx.shell.output.running import read_now
 from pcsx.shell.procedures.clients import find_moving_address, find_unreached
 from pcsx.shell.sources.live import LiveSource, fail_counts
 from pcsx.status.agent_health import agent_health_of
-from pcsx.status.model import DaemonNode
 
 Replicas = dict[str, list[ReplicaState]]
 

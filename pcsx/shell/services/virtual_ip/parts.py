@@ -12,6 +12,8 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Final
 
+from pcsx.catalog.model import parse_key
+from pcsx.catalog.tables import ADDRESS_MOVERS
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.delete import delete
 from pcsx.cib.edit.read import agents_everywhere, every_parameter
@@ -20,8 +22,6 @@ from pcsx.errors import PcsxError
 from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
-from pcsx.services.catalog import ADDRESS_MOVERS
-from pcsx.services.model import parse_key
 from pcsx.shell.services.recipes.part import AddressPart, Gathered
 from pcsx.shell.services.recipes.template import ANY_TEXT, Values, invalid_value, substitute
 from pcsx.shell.services.virtual_ip.parts_choice import (

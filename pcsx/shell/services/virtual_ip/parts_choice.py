@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 from pcsx.cib.document import Cib
 from pcsx.readiness.machine.facts import MachineFacts
-from pcsx.services.catalog import import_from_services
+from pcsx.services.discovery import import_from_services
 from pcsx.services.virtual_ip.config import parse_via
 from pcsx.shell.crm.lexer import quote
 from pcsx.shell.services.recipes.template import (

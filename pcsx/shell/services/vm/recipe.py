@@ -6,13 +6,13 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from pcsx.catalog.vm import VIRTUAL_DOMAIN, VM_AGENT
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import read
 from pcsx.errors import Finding
 from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
-from pcsx.services.vm.service import VIRTUAL_DOMAIN, VM_AGENT
 from pcsx.shell.crm.lexer import quote
 from pcsx.shell.services.recipes.part import Gathered, RecipePart
 from pcsx.shell.services.recipes.recipe import Recipe

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
+from pcsx.catalog.volume import AGENT
 from pcsx.cib.changes.equivalence import without
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import tree
@@ -15,7 +16,6 @@ from pcsx.errors import Finding, Refused
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.services.volume.configured import ConfiguredVolume, find_volumes
 from pcsx.services.volume.paths import find_overlap, find_unsuitable, split_directories
-from pcsx.services.volume.service import AGENT
 from pcsx.services.volume.settings import parse_size
 from pcsx.shell.crm.lexer import quote
 from pcsx.shell.services.recipes.part import Gathered, RecipePart

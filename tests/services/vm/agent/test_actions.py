@@ -15,8 +15,8 @@ import pytest
 from pcsx.agents.invoke import Call, Host, invocation_of
 from pcsx.agents.outcome import outcome_of
 from pcsx.agents.types import Invocation, Outcome
+from pcsx.catalog.model import EXTRA_COPY
 from pcsx.pe.health.checks import HOLD_PREFIX
-from pcsx.services.model import EXTRA_COPY
 from pcsx.services.ocf.kill import ProcessState
 from pcsx.services.vm.agent import qemu, shutdown
 from pcsx.services.vm.agent.disks import try_lock

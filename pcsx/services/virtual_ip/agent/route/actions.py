@@ -10,8 +10,8 @@ import time
 from collections.abc import Callable
 from typing import Final
 
+from pcsx.catalog.model import UNAVAILABLE, UNPROVABLE
 from pcsx.common.health import AgentHealth
-from pcsx.services.model import UNAVAILABLE, UNPROVABLE
 from pcsx.services.ocf import files
 from pcsx.services.ocf.call import (
     FAILED,

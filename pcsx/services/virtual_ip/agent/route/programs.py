@@ -9,7 +9,7 @@ import subprocess
 from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
 
-from pcsx.services.catalog import ADDRESS_PARAMETERS
+from pcsx.catalog.tables import ADDRESS_PARAMETERS
 from pcsx.services.ocf.call import (
     NOT_CONFIGURED,
     NOT_RUNNING,

@@ -15,6 +15,7 @@ from pcsx.cib.edit import read, resources
 from pcsx.cib.edit.properties import set_properties
 from pcsx.cib.properties.cluster_options import cluster_options
 from pcsx.common.lean import dataclass
+from pcsx.common.status_model import DaemonNode, StatusReply
 from pcsx.errors import Failed, Finding, PcsxError
 from pcsx.protocol import GetStatus, ProbeDevices
 from pcsx.services.hetzner.agent.api import HetznerApi, HetznerError, TokenRejected
@@ -31,7 +32,6 @@ from pcsx.services.hetzner.config import (
     parse_server_ids,
 )
 from pcsx.shell.core.run import Run
-from pcsx.status.model import DaemonNode, StatusReply
 
 DEVICE_ID: Final = "hetzner"
 DEFAULT_URL: Final = "https://api.hetzner.cloud/v1"

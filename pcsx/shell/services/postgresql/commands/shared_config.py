@@ -8,9 +8,9 @@ from typing import Final
 
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import read, resources
+from pcsx.common.readiness_model import StartReport
 from pcsx.errors import Failed, Finding, NoCluster, PcsxError
 from pcsx.protocol import CheckReadiness, GetStatus, Tool
-from pcsx.readiness.model import StartReport
 from pcsx.services.postgresql.agent.hba import decode_rules
 from pcsx.services.postgresql.agent.server_report import (
     ServerReport,

@@ -10,6 +10,7 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
+from pcsx.catalog.vm import VIRTUAL_DOMAIN, VM_AGENT
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import read, resources, tree
 from pcsx.errors import Failed, Finding
@@ -17,7 +18,6 @@ from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.services.vm.agent.parameters import LOCAL_QEMU, is_true
 from pcsx.services.vm.domain_xml import GuestDomain
 from pcsx.services.vm.readiness import LOCAL_URI, REMOTE_URI, virtual_domain_remote_uri
-from pcsx.services.vm.service import VIRTUAL_DOMAIN, VM_AGENT
 from pcsx.shell.agents.machine_facts import facts_of
 from pcsx.shell.core.run import Run
 from pcsx.shell.nodes.readiness import check_start_readiness

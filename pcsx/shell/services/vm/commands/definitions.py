@@ -12,6 +12,7 @@ from contextlib import suppress
 from typing import Final
 from uuid import UUID, uuid5
 
+from pcsx.catalog.vm import VIRTUAL_DOMAIN, VM_AGENT
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import read
 from pcsx.errors import Failed, PcsxError
@@ -19,7 +20,6 @@ from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.services.vm.agent.definition import memory_mib
 from pcsx.services.vm.domain_xml import GuestDomain, compact_xml
 from pcsx.services.vm.readiness import read_domain
-from pcsx.services.vm.service import VIRTUAL_DOMAIN, VM_AGENT
 from pcsx.text.listing import listed
 
 DEFINITION_MAX: Final = 100 << 10

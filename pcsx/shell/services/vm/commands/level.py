@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
+from pcsx.catalog.vm import VIRTUAL_DOMAIN, VM_AGENT
 from pcsx.change.intent import Intent
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import read, resources
 from pcsx.errors import Failed
-from pcsx.services.vm.service import VIRTUAL_DOMAIN, VM_AGENT
 from pcsx.shell.base.files import read_text
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup

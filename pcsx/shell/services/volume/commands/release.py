@@ -13,6 +13,7 @@ from datetime import UTC, datetime
 from posixpath import dirname
 from typing import Final
 
+from pcsx.catalog.volume import AGENT
 from pcsx.change.intent import Intent
 from pcsx.cib.changes.equivalence import without
 from pcsx.cib.document import Cib
@@ -24,7 +25,6 @@ from pcsx.errors import Failed, Finding, PcsxError
 from pcsx.protocol import GetStatus
 from pcsx.services.volume.configured import ConfiguredVolume, find_services, format_size
 from pcsx.services.volume.record import record_name
-from pcsx.services.volume.service import AGENT
 from pcsx.services.volume.settings import storage_directory
 from pcsx.services.volume.suitability import HEADROOM_BYTES, inspect_node
 from pcsx.shell.agents.machine_facts import facts_of

@@ -10,7 +10,7 @@ import pytest
 
 from pcsx.agents.invoke import Host
 from pcsx.agents.programs import OCF_AGENTS
-from pcsx.services.model import UNAVAILABLE, UNPROVABLE
+from pcsx.catalog.model import UNAVAILABLE, UNPROVABLE
 from pcsx.services.virtual_ip.agent.route.worker import RouteWorker
 from tests.services.virtual_ip.agent.cluster_support import FakeCluster
 from tests.waiting import until

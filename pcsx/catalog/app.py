@@ -1,0 +1,20 @@
+"""The description of an application: any command, which systemd runs for the cluster."""
+
+from typing import Final
+
+from pcsx.catalog.model import Provides, ServiceAgent, ServiceDescription
+
+SERVICE: Final = ServiceDescription(
+    agents=(
+        ServiceAgent(
+            "ocf:pcsx:app",
+            keeps_data=False,
+            port=None,
+            provides=Provides.ANYTHING,
+            is_found_by_id=True,
+            program="agent/__main__.py",
+            is_killable=True,
+            runs_command=True,
+        ),
+    ),
+)

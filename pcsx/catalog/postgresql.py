@@ -1,0 +1,44 @@
+"""The description of PostgreSQL with the bundled agent."""
+
+import re
+from collections.abc import Mapping
+from typing import Final
+
+from pcsx.catalog.model import Provides, ServiceAgent, ServiceDescription
+
+
+def find_units_of(data: str, config: str) -> tuple[str, ...]:
+    """Return the packaged unit that starts a server with the files *data* and *config*, if any."""
+    # Debian's units are named after the configuration, and the others after the data.
+    if debian := re.fullmatch(r"/etc/postgresql/(\d+)/([\w.-]+)/postgresql\.conf", config):
+        return (f"postgresql@{debian[1]}-{debian[2]}",)
+    if debian := re.fullmatch(r"/var/lib/postgresql/(\d+)/([\w.-]+)/?", data):
+        return (f"postgresql@{debian[1]}-{debian[2]}",)
+    if rpm := re.fullmatch(r"/var/lib/pgsql/(?:(\d+)/)?data/?", data):
+        return (f"postgresql-{rpm[1]}" if rpm[1] else "postgresql",)
+    return ()
+
+
+def _find_units(params: Mapping[str, str]) -> tuple[str, ...]:
+    return find_units_of(params.get("data", ""), params.get("config", ""))
+
+
+AGENT: Final = ServiceAgent(
+    "ocf:pcsx:postgresql",
+    keeps_data=True,
+    port=5432,
+    provides=Provides.DATA,
+    is_found_by_id=False,
+    related_types=r"postgres\w*|patroni",
+    program="agent/__main__.py",
+    is_killable=True,
+    is_preloaded=True,
+    is_database=True,
+    find_packaged_units=_find_units,
+    has_protected_records=True,
+    record_suffixes=("-force", "-force-rebuild"),
+)
+SERVICE: Final = ServiceDescription(
+    agents=(AGENT,),
+    command_summary="Configure, restart and repair a PostgreSQL database.",
+)
