@@ -860,10 +860,8 @@ def parse(message: Mapping[str, object]) -> Request:
     """Return the request in *message*; raises `Failed` with the reason if it is invalid."""
     kind = REQUESTS.get(str(message.get("do")))
     if kind is None:
-        from pcsx.text.released_texts import FAILURES  # clients do not need to load it
-
         raise Failed(
-            FAILURES[FailureCause.UNKNOWN_REQUEST].format(name=repr(message.get("do"))),
+            f"unknown request {message.get('do')!r}",
             "The pcsx command and the daemon are from different versions of pcsx.",
             FailureCause.UNKNOWN_REQUEST,
         )

@@ -8,7 +8,6 @@ import pytest
 
 from pcsx.errors import Failed, FailureCause, from_json
 from pcsx.protocol import parse
-from pcsx.text.released_texts import FAILURES
 
 
 def test_cause_crosses_the_socket_whatever_the_message_says():
@@ -21,10 +20,6 @@ def test_cause_is_no_fact_because_released_clients_know_only_two():
     error = Failed("reason", "advice", FailureCause.NO_SUCH_NODE).to_json()
     assert error["facts"] == {"reason": "reason", "advice": "advice"}
     assert "cause" not in Failed("reason").to_json()
-
-
-def test_each_released_message_belongs_to_a_cause():
-    assert set(FAILURES) <= set(FailureCause)
 
 
 def test_unknown_request_fails_with_its_cause_and_the_released_message():

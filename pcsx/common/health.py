@@ -2,8 +2,7 @@
 
 Any agent can set the private node attribute `pcsx-health-ID` to a *line* for people, which begins
 with `warning: ` or `critical: ` if there is a problem. The bundled agents also set `pcsx-report-ID`
-to the *fields* that programs act on. For a line without fields, which comes from a user's agent or
-an earlier release, `released_texts` provides them.
+to the *fields* that programs act on. A line without fields has only its severity.
 
 The fields include `ReplicaState`, the contract for replicated services. For a stock agent, an
 adapter reports in its place (a service's `adapter.py`).
@@ -17,8 +16,6 @@ import json
 import zlib
 from enum import StrEnum
 from typing import Final, Literal, NamedTuple, NotRequired, TypedDict
-
-from pcsx.text.released_texts import HEALTH_PHRASES, health_conditions
 
 HealthSeverity = Literal["", "warning", "critical"]
 STABLE_S: Final = 5.0
@@ -42,19 +39,11 @@ class Condition(StrEnum):
     """A lack of disk space prevents a promotion or a base backup."""
     MIGRATING = "migrating"
     SUSPENDED = "suspended"
-    """The storage holds back all writes for now, so whatever uses it is waiting, not failing.
-
-    No released node acts on this condition or the following, so they have no phrase.
-    """
+    """The storage holds back all writes for now, so whatever uses it is waiting, not failing."""
     NEEDS_REMOUNT = "needs-remount"
     """The file system has shut down or become read-only."""
     MOVING_ADDRESS = "moving-address"
     """The resource has started, but its first attempt to move the address has not ended yet."""
-
-    @property
-    def phrase(self) -> str:
-        """The words that the line must contain, so that released nodes see this condition."""
-        return HEALTH_PHRASES[self].wording()
 
 
 class VolumeState(TypedDict):
@@ -131,7 +120,7 @@ class AgentHealth(NamedTuple):
             first_word, _, rest = line.partition(": ")
             severity = next((known for known in _SEVERITIES if known == first_word), "")
             text = rest if severity else line
-            codes = health_conditions(text)
+            codes = []
         conditions = frozenset(known for known in Condition if known in codes)
         return cls(text, severity, conditions, fields.get("replica") if fields else None)
 

@@ -30,6 +30,8 @@ class ServiceSetup(TypedDict):
     """These two are empty and 0 since 0.7, which has `ConfigDigests`. 0.6 requires the keys."""
     defects: list[str]
     """A sentence for each problem that would keep the running service from working."""
+    defect_codes: NotRequired[list[str]]
+    """The kind of each defect and a checksum of its path, which the nodes compare; since 0.8."""
 
 
 class SourceDigest(NamedTuple):
@@ -165,6 +167,8 @@ class StartReport(TypedDict):
     """The applications that their `local_data` holds on this node, if they have any; since 0.8."""
     endpoints: NotRequired[dict[str, Endpoint]]
     """Where clients would reach the services, by virtual IP; since 0.7."""
+    causes: NotRequired[dict[str, str]]
+    """The code of a fault whose agent has given one (`catalog.model.CAUSE_PREFIX`); since 0.8."""
 
 
 class FaultyLink(NamedTuple):

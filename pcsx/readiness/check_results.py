@@ -15,7 +15,7 @@ from typing import Final
 
 from pcsx.agents.outcome import CONFIGURED, INSTALLED, last_words, outcome_of
 from pcsx.agents.types import Exit
-from pcsx.catalog.model import UNAVAILABLE, UNPROVABLE
+from pcsx.catalog.model import CAUSE_PREFIX, UNAVAILABLE, UNPROVABLE
 from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.excuses import PATH_PATTERN, Excuse, ExcuseFinder, parse_addresses
 from pcsx.readiness.machine.facts import MachineFacts
@@ -112,7 +112,9 @@ def classify_validation(exit: Exit, excuses: ExcuseFinder) -> CheckRemark | None
     result = classify_failure(exit, "validate-all", excuses.for_output(output_of(exit)))
     if result.kind == FAULTS and exit.code not in (INSTALLED, None):
         return CheckRemark(INVALID, result.text, FATAL if exit.code == CONFIGURED else FAILED)
-    return result
+
+    cause = re.search(rf"(?m)^{CAUSE_PREFIX}([a-z-]+)$", output_of(exit))
+    return result._replace(cause=cause[1]) if cause and result.kind == FAULTS else result
 
 
 def classify_proof(exit: Exit, *, has_own_proof: bool) -> CheckRemark | None:

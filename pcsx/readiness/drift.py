@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from fnmatch import fnmatchcase
 from typing import Final, NamedTuple
 
-from pcsx.common.readiness_model import ConfigDigests, StartReport
+from pcsx.common.readiness_model import ConfigDigests, ServiceSetup, StartReport
 from pcsx.text.listing import listed
 
 COMPARE_FILES: Final = "pcsx-compare-files"
@@ -77,14 +77,21 @@ def find_defects(reports: Mapping[str, StartReport]) -> Iterator[tuple[str, str,
 
     A defect common to all nodes, such as an unused default site, is not made worse by a failover.
     """
-    by_resource: dict[str, dict[str, Sequence[str]]] = {}
+    by_resource: dict[str, dict[str, ServiceSetup]] = {}
     for node, report in reports.items():
         for resource, setup in report["setups"].items():
-            by_resource.setdefault(resource, {})[node] = setup["defects"]
-    for resource, by_node in by_resource.items():
-        for node, defects in by_node.items():
-            for text in defects:
-                if any(text not in others for others in by_node.values()):
+            by_resource.setdefault(resource, {})[node] = setup
+
+    for resource, setups in by_resource.items():
+        # A 0.7.0 node sends only the sentences.
+        has_codes = all("defect_codes" in setup for setup in setups.values())
+        keys = {
+            node: setup["defect_codes"] if has_codes else setup["defects"]
+            for node, setup in setups.items()
+        }
+        for node, setup in setups.items():
+            for key, text in zip(keys[node], setup["defects"], strict=False):
+                if any(key not in others for others in keys.values()):
                     yield resource, node, text
 
 

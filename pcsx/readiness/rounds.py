@@ -234,6 +234,8 @@ def add_remarks(report: StartReport, id: str, remarks: list[CheckRemark]) -> Non
             report[remark.kind][id] = remark.text
             if remark.need:
                 report["needs"][id] = remark.need
+            if remark.cause:
+                report.setdefault("causes", {})[id] = remark.cause
 
 
 def _truncated(by_resource: dict[str, _T]) -> dict[str, _T]:

@@ -12,6 +12,7 @@ from typing import Final
 from pcsx.catalog.model import Provides
 from pcsx.catalog.tables import provided_by
 from pcsx.cib.resources.health_checks import parse
+from pcsx.common.checksums import checksum_of
 from pcsx.common.readiness_model import ServiceSetup
 from pcsx.readiness.machine.excuses import PATH_PATTERN, ExcuseFinder
 from pcsx.readiness.machine.facts import MachineFacts
@@ -47,24 +48,27 @@ def describe_setup(
         return None
 
     missing = [
-        SETUP_DEFECTS["program"].format(name=name)
+        ("program", name)
         for name in programs
         if not _is_runnable(node, name, is_script=name in _health_scripts(check))
     ]
 
-    expired: list[str] = []
+    expired = []
     if config is not None:
         roots = [path for path in config.document_roots if not moves(path)]
-        missing += (
-            SETUP_DEFECTS["root"].format(path=path) for path in roots if not node.kind(path)
-        )
+        missing += (("root", path) for path in roots if not node.kind(path))
         files = [path for path in config.certificates if not moves(path)]
-        expired += (SETUP_DEFECTS["certificate"].format(path=p) for p in filter(has_expired, files))
+        expired = [("certificate", path) for path in files if has_expired(path)]
 
     # A resource of an unknown type that starts earlier may provide the missing files.
     all_defects = expired if check.providers else [*expired, *missing]
-    defects = dict.fromkeys(all_defects)
-    return {"checksum": "", "changed_s": 0, "defects": [*defects][:_DEFECTS_MAX]}
+    defects = list(dict.fromkeys(all_defects))[:_DEFECTS_MAX]
+    return {
+        "checksum": "",
+        "changed_s": 0,
+        "defects": [SETUP_DEFECTS[kind].format(path=path) for kind, path in defects],
+        "defect_codes": [f"{kind}:{checksum_of([os.fsencode(path)])}" for kind, path in defects],
+    }
 
 
 def find_disks(check: StartCheck, node: MachineFacts) -> Iterator[tuple[str, str]]:

@@ -155,6 +155,8 @@ class CheckRemark(NamedTuple):
     severity: CheckSeverity = UNCHECKED
     need: str = ""
     """For a risk whose *text* suggests a command, the text without it."""
+    cause: str = ""
+    """The agent's code for a fault, if it has given one."""
 
     @property
     def is_harmless(self) -> bool:

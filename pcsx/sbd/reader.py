@@ -27,7 +27,6 @@ from pcsx.sbd.mailbox import Mailbox, clock_s
 from pcsx.sbd.settings import SbdSettings, parse_settings, read_variables
 from pcsx.system import realtime
 from pcsx.system.watchdog import SYSRQ, Watchdog, press_reset
-from pcsx.text.released_texts import SBD_READER_ERROR
 
 _TICK_S: Final = 0.5
 _READ_TIMEOUT_S: Final = 2
@@ -220,7 +219,8 @@ def main() -> int:
     try:
         _run_reader(parse_settings(read_variables()))
     except Failed as error:
-        _log(SBD_READER_ERROR.format(error=f"{error}. {error.hint}".strip()))
+        # The prefix is the journal's priority `err`, by which `service.py` finds this line.
+        _log(f"<3>{error}. {error.hint}".strip())
         return 1
     return 0
 

@@ -20,7 +20,6 @@ from pcsx.sbd.settings import (
     with_variables,
 )
 from pcsx.system.watchdog import offer
-from pcsx.text.released_texts import SBD_READER_ERROR
 
 UNIT: Final = "pcsx-sbd.service"
 _SBD: Final = "sbd.service"
@@ -110,14 +109,10 @@ def is_sbd_running() -> bool:
 
 def _start() -> None:
     if not _try_systemctl("start", UNIT):
-        command = ("journalctl", "--unit", UNIT, "--output=cat", "--lines=10")
-        log = subprocess.run(command, capture_output=True, text=True, check=False).stdout
-        errors = [
-            match["error"] for match in map(SBD_READER_ERROR.search, log.splitlines()) if match
-        ]
-        raise Failed(
-            errors[-1] if errors else (f"the SBD reader did not start; see journalctl -u {UNIT}")
-        )
+        last_error = ("--identifier=pcsx-sbd", "--priority=err", "--since=-2min", "--lines=1")
+        command = ("journalctl", "--quiet", "--output=cat", *last_error)
+        error = subprocess.run(command, capture_output=True, text=True, check=False).stdout.strip()
+        raise Failed(error or f"the SBD reader did not start; see journalctl -u {UNIT}")
     _systemctl("enable", UNIT)
 
 

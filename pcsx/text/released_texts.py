@@ -1,8 +1,7 @@
-"""The sentences from which released versions of pcsx derive facts, and their translation.
+"""The sentences that releases have stored, and those from which 0.7.0 derives facts.
 
-Released nodes compare these sentences letter by letter, so **a wording here must never change**.
-Only this module knows them: a reader asks it for the fact in a text, and a writer asks it for the
-text of a fact. New facts get a code or a field instead of an entry here.
+They are compared letter by letter, so **a wording here must never change**. New facts get a code or
+a field instead of an entry here.
 
 Releases are numbered like feature levels, so 3 is release 0.3. `tests/released/test_texts.py`
 checks each entry against the source code of the releases. The bundled agents import this module at
@@ -34,10 +33,9 @@ class Sentence(NamedTuple):
     wordings: dict[int, str]
     """Each wording by its first release. A `{name}` in it stands for any text."""
 
-    def wording(self, release: int | None = None) -> str:
-        """Return the wording that *release* understands; by default, the newest one."""
-        known = [first for first in self.wordings if release is None or first <= release]
-        return self.wordings[max(known, default=min(self.wordings))]
+    def wording(self) -> str:
+        """Return the newest wording."""
+        return self.wordings[max(self.wordings)]
 
     def format(self, **values: object) -> str:
         """Return the newest wording with its placeholders replaced by *values*."""
@@ -53,10 +51,6 @@ class Sentence(NamedTuple):
 
     def matches(self, text: str) -> bool:
         return self.search(text) is not None
-
-    def find(self, text: str) -> str:
-        """Return the part of *text* that is this sentence, or ""."""
-        return match[0] if (match := self.search(text)) else ""
 
 
 def whole(since: int, wording: str) -> Sentence:
@@ -75,61 +69,10 @@ def fragment(since: int, wording: str) -> Sentence:
     return Sentence(Position.ANYWHERE, {since: wording})
 
 
-# --- the exit reasons of operation records --------------------------------------------------------
-
-
-class ExitFact(Enum):
-    """A fact for the scheduler that a node puts in the exit reason of an operation record."""
-
-    UNPROBED = "unprobed"
-    """The pending probe stands for a resource that may be running (`pe/probing/unknown.py`)."""
-    MAY_BE_PROMOTED = "may-be-promoted"
-    """The instance has failed to stop, and has not been seen demoted since."""
-
-
-EXIT_SENTENCES: Final = {
-    ExitFact.UNPROBED: Sentence(
-        Position.WHOLE,
-        {
-            3: "it may run, and was not probed yet",
-            4: "it might be running, and has not been probed yet",
-        },
-    ),
-    ExitFact.MAY_BE_PROMOTED: Sentence(
-        Position.END, {3: "it may still be promoted", 4: "it might still be promoted"}
-    ),
-}
-
-
-def exit_fact(reason: str) -> ExitFact | None:
-    """Return the fact that the exit *reason* states in the wording of any release, if any."""
-    if reason:
-        for fact, sentence in EXIT_SENTENCES.items():
-            if sentence.matches(reason):
-                return fact
-    return None
-
-
-def exit_reason(fact: ExitFact, agent_reason: str = "") -> str:
-    """Return the exit reason that states *fact*, after the agent's own reason if there is one."""
-    return "; ".join(filter(None, (agent_reason, EXIT_SENTENCES[fact].wording())))
-
-
-# --- failover readiness ---------------------------------------------------------------------------
+# --- stored in the history and in changes ---------------------------------------------------------
 
 NO_POWER: Final = whole(3, "it had no power")
 """The stored reason of a fencing that found its target already off."""
-SETUP_DEFECTS: Final = {
-    "program": whole(4, "its health check program {name} is missing or not executable"),
-    "root": whole(4, "the document root {path} is missing"),
-    "certificate": whole(4, "the certificate {path} has expired"),
-}
-"""The nodes compare these with each other's, as text and as part of a checksum."""
-
-
-# --- history and changes --------------------------------------------------------------------------
-# Fencing cases, events and changes have fixed formats, in which a release refuses further fields.
-
 BY_CLUSTER: Final = prefix(3, "the cluster")
 """The author of a fencing that no user requested."""
 MANUAL_FENCING: Final = whole(3, "a human")
@@ -189,51 +132,8 @@ def move_source(remark: str) -> str:
     return match["nodes"] if match and " " not in match["nodes"] else ""
 
 
-# --- joining and the witness ----------------------------------------------------------------------
+# --- stored in PostgreSQL's files -----------------------------------------------------------------
 
-ALREADY_IN_CLUSTER: Final = whole(3, "{node} is in a cluster already: {cluster}")
-WRONG_SUITE: Final = whole(4, "it accepts only the cipher suite {suite}")
-NOT_ACCEPTING: Final = Sentence(
-    Position.WHOLE,
-    {
-        2: "{node} waits for a user: run there: pcsx cluster accept",
-        4: "{node} is waiting for someone to run pcsx cluster accept",
-    },
-)
-NO_BOOTSTRAP_KEY: Final = Sentence(
-    Position.WHOLE,
-    {
-        3: "its bootstrap key is missing, or not 32 bytes with mode 0600",
-        4: "its bootstrap key is missing, is not 32 bytes long, or does not have mode 0600",
-    },
-)
-MANAGER_UNKNOWN: Final = whole(4, "possibly another cluster manager")
-"""What a node lists as a running cluster manager if its search for them has failed."""
-
-
-# --- operations -----------------------------------------------------------------------------------
-
-PROBE_NOT_RECORDED: Final = whole(4, "probed without a record")
-"""The reason in the `Declined` message for a probe that has run, but is not in the history."""
-STATE_DIVERGED: Final = whole(1, "has a state that is not what was decided, and fetches it anew")
-"""The attribute `LOG` of a node that cannot apply a log entry."""
-SBD_READER_ERROR: Final = whole(3, "Error: {error}")
-"""The line that the SBD reader leaves in the journal when it cannot start."""
-
-
-# --- the bundled agents ---------------------------------------------------------------------------
-
-HEALTH_PHRASES: Final = {
-    "following": prefix(3, "replica, timeline"),
-    "replay-stalled": fragment(4, "WAL replay is stalled"),
-    "data-preserved": fragment(4, "its data has been preserved"),
-    "no-failover": fragment(4, "excluded from failover"),
-    "low-space": fragment(4, "MB free"),
-    "migrating": prefix(4, "migrating"),
-}
-"""What a health message says after its severity, by the code of `common.health.Condition`."""
-CONFIGURATION_REJECTED: Final = prefix(4, "PostgreSQL rejects this configuration: ")
-"""The exit reason with which `validate-all` rejects new settings or pg_hba rules."""
 HBA_BLOCK_BEGIN: Final = whole(
     4, "# BEGIN pcsx. This block is overwritten; change it with `pcsx postgresql hba`."
 )
@@ -241,19 +141,24 @@ HBA_BLOCK_END: Final = whole(4, "# END pcsx")
 UNLOGGED_SCRIPT_HEADER: Final = prefix(4, "# Written by pcsx for the shutdown checkpoint {lsn}.")
 
 
-def health_conditions(text: str) -> list[str]:
-    """Return the codes of the conditions that the health message *text* states."""
-    return [code for code, phrase in HEALTH_PHRASES.items() if phrase.matches(text)]
+# --- only for 0.7.0 nodes -------------------------------------------------------------------------
+# This release sends a code with each of these, and reads the sentence only if the code is missing.
+# They become ordinary messages once `OLDEST_LEVEL` is 8.
 
+NOT_PROBED_YET: Final = whole(7, "it might be running, and has not been probed yet")
+STILL_PROMOTED: Final = suffix(7, "it might still be promoted")
+STATE_DIVERGED: Final = whole(7, "has a state that is not what was decided, and fetches it anew")
+CONFIGURATION_REJECTED: Final = prefix(7, "PostgreSQL rejects this configuration: ")
 
-# --- replies to clients ---------------------------------------------------------------------------
+ALREADY_IN_CLUSTER: Final = whole(7, "{node} is in a cluster already: {cluster}")
+WRONG_SUITE: Final = whole(7, "it accepts only the cipher suite {suite}")
+NOT_ACCEPTING: Final = whole(7, "{node} is waiting for someone to run pcsx cluster accept")
+NO_BOOTSTRAP_KEY: Final = whole(
+    7, "its bootstrap key is missing, is not 32 bytes long, or does not have mode 0600"
+)
 
-FAILURES: Final = {
-    "unknown-request": prefix(1, "unknown request {name}"),
-    "nothing-to-change": whole(1, "not changed: nothing had to change"),
-    "nothing-to-confirm": suffix(2, "waiting for confirmation"),
-    "agent-unavailable": prefix(1, "{agent} cannot be run on {node}: "),
-    "no-fence-device": whole(1, "no fence device can be asked"),
-    "no-such-node": whole(1, "Unable to find a node: {name}"),
+SETUP_DEFECTS: Final = {
+    "program": whole(7, "its health check program {path} is missing or not executable"),
+    "root": whole(7, "the document root {path} is missing"),
+    "certificate": whole(7, "the certificate {path} has expired"),
 }
-"""Messages by `errors.FailureCause`. Released commands and Ansible modules compare them."""

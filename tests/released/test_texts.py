@@ -7,24 +7,20 @@ this version's writer and reader would still agree.
 from __future__ import annotations
 
 import ast
-import json
 import re
-import subprocess
-import sys
 from collections.abc import Callable, Iterator
 from functools import cache
 from pathlib import Path
 
 import pytest
 
+from pcsx.daemon.joining.managers import SEARCH_FAILED
+from pcsx.daemon.state.messages import UNRECORDED_PROBE
 from pcsx.text import released_texts
 from pcsx.text.released_texts import (
-    EXIT_SENTENCES,
     PLACEHOLDER,
-    ExitFact,
     Position,
     Sentence,
-    exit_fact,
     fragment,
     prefix,
     suffix,
@@ -32,56 +28,8 @@ from pcsx.text.released_texts import (
 )
 from tests.released.tree import COMMITS, unpack_released
 
-READ_TEXTS = """
-import json
-from pcsx.pe import transition
-print(json.dumps({
-    "file": transition.__file__,
-    "unprobed": transition.UNPROBED,
-    "may-be-promoted": transition.MAY_BE_PROMOTED,
-}))
-"""
-
-
-@pytest.fixture(scope="module")
-def released(tmp_path_factory: pytest.TempPathFactory) -> dict[int, dict[str, str]]:
-    """The exit reasons that releases have stored, by the number of the first that did."""
-    texts = {}
-    for version in ("0.3.0", "0.4.0"):
-        tree = tmp_path_factory.mktemp("released")
-        unpack_released(tree, version)
-        output = subprocess.check_output([sys.executable, "-c", READ_TEXTS], cwd=tree)
-        release = texts[int(version.split(".")[1])] = json.loads(output)
-        assert Path(release["file"]).is_relative_to(tree)
-    return texts
-
-
-@pytest.mark.parametrize("fact", ExitFact)
-def test_exit_reason_of_each_release_is_understood(released, fact: ExitFact):
-    assert {exit_fact(texts[fact.value]) for texts in released.values()} == {fact}
-
-
-@pytest.mark.parametrize("fact", ExitFact)
-def test_every_wording_comes_from_a_release(released, fact: ExitFact):
-    wordings = EXIT_SENTENCES[fact].wordings
-    assert wordings == {release: released[release][fact.value] for release in wordings}
-
-
-@pytest.mark.parametrize(
-    "reason",
-    ["", "timed out", "it may still be promoted, or not", "x; it may run, and was not probed yet"],
-)
-def test_other_reasons_state_no_fact(reason: str):
-    assert exit_fact(reason) is None
-
-
-# --- every entry, against the source code of the releases -----------------------------------------
-
-
 JOINTS: list[str] = [
     "# made by pcsx apply| for {owner}",
-    "WAL replay is |stalled",
-    "not changed: |nothing had to change",
 ]
 """The wordings that the releases build from several literals, with a `|` between those."""
 
@@ -160,8 +108,13 @@ def test_entry_is_in_the_source_of_its_releases(sources, name: str):
     releases = range(min(sentence.wordings), max(sources) + 1)
     assert releases
     for release in releases:
-        wording = sentence.wording(release)
+        wording = sentence.wordings[max(first for first in sentence.wordings if first <= release)]
         assert not missing_pieces(sources[release], sentence.position, wording), release
+
+
+@pytest.mark.parametrize("code", [SEARCH_FAILED, UNRECORDED_PROBE])
+def test_code_that_is_spelled_as_words_is_that_of_the_last_release(sources, code: str):
+    assert not missing_pieces(sources[max(sources)], Position.WHOLE, code)
 
 
 @pytest.mark.parametrize("wording", ["it might yet be promoted", "it might still be promote"])

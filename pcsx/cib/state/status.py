@@ -86,6 +86,16 @@ WAITS_FOR_STORAGE = "#waits-for-storage"
 REPLICA = "#replica:"
 """Prefix of the transient attribute with the `ReplicaState` of a primitive, as JSON."""
 
+FACT = "pcsx-fact"
+"""An attribute of an `lrm_rsc_op`, with what the scheduler must know beside the result.
+
+The value is one of the next two.
+"""
+UNPROBED = "unprobed"
+"""The pending probe stands for a resource that may be running (`pe/probing/unknown.py`)."""
+MAY_BE_PROMOTED = "may-be-promoted"
+"""The instance has failed to stop, and has not been seen demoted since."""
+
 AS_PACEMAKER = "pcsx-as-pacemaker"
 """An attribute of a CIB that is scheduled only to predict what Pacemaker would do."""
 

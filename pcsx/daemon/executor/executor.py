@@ -1022,7 +1022,7 @@ class Executor:
             record = self._record(operation, outcome, took_ms, now.wall_s)
             return [self._remember_answer(order, ProbedAgain(purpose, record))]
 
-        outcome = self._roles.update(order, outcome)
+        self._roles.update(order, outcome)
         started = self._started.get(order.resource)
         is_probed = order.task == "monitor" or order.resource in self._rejected
         self._rejected.update(order, outcome, was_active=order.resource in self._active)
@@ -1034,6 +1034,9 @@ class Executor:
             return [self._remember_answer(order, Notified(order, outcome.rc))]
 
         record = self._record(operation, outcome, took_ms, now.wall_s)
+        if self._roles.is_in_doubt(order):
+            record = record.as_possibly_promoted()
+
         effects = self._end_outdated_monitors(resource, outcome) if purpose else []
         if started is not None and is_probed and order.resource not in self._started:
             effects.append(self._forget_start(order.resource, started))

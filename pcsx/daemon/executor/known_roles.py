@@ -6,13 +6,11 @@ the role.
 
 from __future__ import annotations
 
-from dataclasses import replace
 from typing import Final
 
 from pcsx.agents.outcome import FAILED_PROMOTED, NOT_RUNNING, OK, RUNNING_PROMOTED, plain
 from pcsx.agents.types import OperationStatus, Outcome
 from pcsx.daemon.state.records import ActionOrder
-from pcsx.text.released_texts import ExitFact, exit_reason
 
 _UNPROMOTED: Final = frozenset(
     (("monitor", OK), ("monitor", NOT_RUNNING), ("start", OK), ("demote", OK), ("stop", OK))
@@ -43,11 +41,13 @@ class KnownRoles:
             self._unpromoted.remove(resource)
             self._ever_promoted.discard(resource)
 
-    def update(self, order: ActionOrder, outcome: Outcome) -> Outcome:
-        """Update the role from the *outcome* of *order*, and return the outcome.
+    def is_in_doubt(self, order: ActionOrder) -> bool:
+        """Return whether *order* was the stop of an instance that may still be promoted."""
+        is_promotable = "promoted_max" in dict(order.meta)
+        return order.task == "stop" and is_promotable and order.resource not in self._unpromoted
 
-        For a stop of an instance that may be promoted, its reason says so.
-        """
+    def update(self, order: ActionOrder, outcome: Outcome) -> None:
+        """Update the role from the *outcome* of *order*."""
         name = order.resource
         task = order.task
         code = plain(outcome.rc)
@@ -60,7 +60,3 @@ class KnownRoles:
             self._ever_promoted.add(name)
         elif outcome.status == OperationStatus.DONE and (task, code) in _UNPROMOTED:
             self._unpromoted.add(name)
-        may_be_promoted = task == "stop" and name not in self._unpromoted
-        if may_be_promoted and "promoted_max" in dict(order.meta):
-            return replace(outcome, reason=exit_reason(ExitFact.MAY_BE_PROMOTED, outcome.reason))
-        return outcome

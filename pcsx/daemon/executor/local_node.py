@@ -48,6 +48,7 @@ from pcsx.daemon.executor.operation_log import OperationLog
 from pcsx.daemon.executor.unprobed import deleted, probes, probes_of, unprobed, unprobed_record
 from pcsx.daemon.state.make_record import record_of
 from pcsx.daemon.state.messages import (
+    UNRECORDED_PROBE,
     Acknowledged,
     AttributesChanged,
     Declined,
@@ -64,7 +65,7 @@ from pcsx.pe.probing import reprobe_scopes as scopes
 from pcsx.pe.transition import REPORTED
 from pcsx.ring.port import Note, Priority
 from pcsx.ring.transport.frames import Boot
-from pcsx.text.released_texts import PROBE_NOT_RECORDED, REPORTED_FAILURE
+from pcsx.text.released_texts import REPORTED_FAILURE
 from pcsx.values import INFINITY, Now, parse_bool, score_of, score_text
 
 TOOLS: Final = "#tools"
@@ -585,8 +586,7 @@ class LocalNode:
 
 def _not_recorded(probe: OpRecord) -> MulticastStatus:
     """Return the answer that completes the DC's order for *probe* without a history record."""
-    why = PROBE_NOT_RECORDED.wording()
-    return MulticastStatus(Declined(probe.term, probe.transition, probe.action, why))
+    return MulticastStatus(Declined(probe.term, probe.transition, probe.action, UNRECORDED_PROBE))
 
 
 def _has_succeeded(record: OpRecord) -> bool:

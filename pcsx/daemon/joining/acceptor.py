@@ -51,13 +51,13 @@ from pcsx.ring.config import RingConfig
 from pcsx.ring.feature_levels import level_mismatch
 from pcsx.ring.port import Note, Snapshot
 from pcsx.ring.transport.first_trust import (
+    RefusalCause,
     TrustChannel,
     TrustMethod,
     cluster_of,
     token_id,
 )
 from pcsx.text.json_input import hex_bytes, json_object, natural
-from pcsx.text.released_texts import ALREADY_IN_CLUSTER, NO_BOOTSTRAP_KEY, NOT_ACCEPTING
 from pcsx.values import Now
 
 EXIT_RESTART: Final = 10
@@ -291,16 +291,16 @@ class ConnectionAcceptor:
         notes: list[Effect | Outcome] = []
 
         if self.cluster and channel.way in (TrustMethod.KEY, TrustMethod.CODE):
-            reason = ALREADY_IN_CLUSTER.format(node=own.me.name, cluster=self.cluster)
-            replies = [channel.refuse(reason)]
+            cause = RefusalCause.ALREADY_IN_CLUSTER
+            replies = [channel.refuse_for(cause, node=own.me.name, cluster=self.cluster)]
         elif channel.way is TrustMethod.KEY and problem:  # an unauthenticated peer gets no details
-            replies = [channel.refuse(NO_BOOTSTRAP_KEY.wording())]
+            replies = [channel.refuse_for(RefusalCause.NO_BOOTSTRAP_KEY)]
             notes = [Note("setup", f"rejected a cluster setup from {connection.peer}: {problem}")]
         elif channel.way is TrustMethod.CODE and not channel.failure:
             # This answer reveals the code. Without a limit, an attacker could repeat the handshake
             # until the code matches the one that the user sees.
             if self.code_tries is None:
-                replies = [channel.refuse(NOT_ACCEPTING.format(node=own.me.name))]
+                replies = [channel.refuse_for(RefusalCause.NOT_ACCEPTING, node=own.me.name)]
             elif self.code_tries:
                 self.code_tries -= 1
             else:

@@ -10,12 +10,13 @@ from typing import Final
 
 from pcsx.agents.types import Exit, Invocation
 from pcsx.errors import Finding, Refused
-from pcsx.text.released_texts import MANAGER_UNKNOWN
 
 PROGRAMS: Final = {"pacemakerd": "Pacemaker", "corosync": "Corosync"}
 """The display names of cluster managers, by process name."""
 CODE: Final = "other-manager"
 """The code of the error, which --force overrides."""
+SEARCH_FAILED: Final = "possibly another cluster manager"
+"""A code that a node lists in place of the managers. No user sees it, and it must not change."""
 _SEARCH_SCRIPT: Final = f"""
 here=$(readlink /proc/self/ns/net /proc/self/ns/pid)
 for found in $(grep -lsE '^Name:[[:space:]]+({"|".join(PROGRAMS)})$' /proc/[0-9]*/status); do
@@ -34,7 +35,7 @@ def search_command() -> Invocation:
 def parse_search_output(exit: Exit) -> tuple[str, ...]:
     """Return the running managers, from the output of `search_command`."""
     if exit.code != 0:  # a search that ended early may have missed one
-        return (MANAGER_UNKNOWN.wording(),)
+        return (SEARCH_FAILED,)
     names = set(exit.stdout.decode(errors="replace").split())
     return tuple(title for name, title in PROGRAMS.items() if name in names)
 
@@ -50,7 +51,7 @@ def refusal(node: str, managers: tuple[str, ...]) -> Finding:
         f"--dry-run\nOnly if it manages no services, run on {node}: systemctl disable --now "
         "pacemaker corosync"
     )
-    if MANAGER_UNKNOWN.matches(names):
+    if SEARCH_FAILED in managers:
         text = f"cannot check whether Pacemaker or Corosync is running on {node}"
         hint = "The process check failed or timed out. Run the command again."
     return Finding.error(CODE, node, text, hint=hint, force=CODE)

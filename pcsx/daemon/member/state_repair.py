@@ -26,7 +26,7 @@ from pcsx.daemon.ports.part import (
     NewsHandler,
 )
 from pcsx.daemon.state.node_states import LOG
-from pcsx.daemon.state.readiness_reports import NO_VOTE
+from pcsx.daemon.state.readiness_reports import DIVERGED, NO_VOTE
 from pcsx.ring import port
 from pcsx.ring.ring import Ring
 from pcsx.text.released_texts import STATE_DIVERGED
@@ -110,8 +110,7 @@ class StateRepair(MemberPart):
         An absent voter may have one, so it is waited for, at most `ABSENT_WAIT_MS`.
         """
         nodes = self._cluster_state.node_table.nodes
-        reports = (nodes[id].attributes.get(LOG, "") if id in nodes else "" for id in others)
-        if not all(map(STATE_DIVERGED.matches, reports)):
+        if not all(id in nodes and _has_diverged(nodes[id].attributes) for id in others):
             return False
         voters = self._ring.log.voters
         members = self._ring.log.with_witness(self._cluster_state.members)
@@ -159,7 +158,12 @@ class StateRepair(MemberPart):
         elif self._ring.log.status(now).role == "amnesiac":
             text = self._lost_log_text()
         lacks_vote = self._disk_trouble or self._ring.log.status(now).role == "amnesiac"
-        return self._own_report.send({LOG: text, NO_VOTE: "1" if lacks_vote else ""}, now)
+        attributes = {
+            LOG: text,
+            NO_VOTE: "1" if lacks_vote else "",
+            DIVERGED: "1" if self._cluster_state.diverged else "",
+        }
+        return self._own_report.send(attributes, now)
 
     def _lost_log_text(self) -> str:
         """Return the status text for this node's lost log, with advice if no leader may exist."""
@@ -192,3 +196,8 @@ class StateRepair(MemberPart):
             self._due_ms = None
             effects.append(port.Note("cib", "this node's state matches the cluster's again"))
         return effects + self.report_log(now)
+
+
+def _has_diverged(attributes: Mapping[str, str]) -> bool:
+    # A 0.7.0 node sends only the sentence.
+    return DIVERGED in attributes or STATE_DIVERGED.matches(attributes.get(LOG, ""))

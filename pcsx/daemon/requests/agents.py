@@ -30,7 +30,6 @@ from pcsx.daemon.requests.context import RequestContext
 from pcsx.daemon.requests.manual_actions import begin_manual_action, end_manual_action
 from pcsx.errors import Failed, FailureCause, Finding, Refused
 from pcsx.protocol import AgentMetadata, RunAgent, TestAlert
-from pcsx.text.released_texts import FAILURES
 from pcsx.values import Now
 
 
@@ -90,9 +89,8 @@ def run(context: RequestContext, request: RunAgent, now: Now) -> list[Effect]:
             )
         node_name = member.cluster_state.name
         if isinstance(invocation, AgentOutcome):
-            cause = FailureCause.AGENT_UNAVAILABLE
-            text = FAILURES[cause].format(agent=request.agent, node=node_name)
-            raise Failed(text + invocation.reason, cause=cause)
+            text = f"{request.agent} cannot be run on {node_name}: {invocation.reason}"
+            raise Failed(text, cause=FailureCause.AGENT_UNAVAILABLE)
 
         def on_exit(event: ChildExited) -> list[Effect]:
             outcome = outcome_of(name.standard, request.task, event.exit)

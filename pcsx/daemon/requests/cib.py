@@ -50,7 +50,6 @@ from pcsx.protocol import (
 from pcsx.readiness.redaction import without_details
 from pcsx.replies import ChangesReply
 from pcsx.ring.port import Proposed
-from pcsx.text.released_texts import FAILURES
 from pcsx.values import Now
 
 SETTLE_MS = 150
@@ -295,8 +294,7 @@ def _is_author(subject: Subject, ledger: Ledger, name: str) -> bool:
 
 
 def _nothing_to_confirm(beginning: str) -> Failed:
-    cause = FailureCause.NOTHING_TO_CONFIRM
-    return Failed(f"{beginning} {FAILURES[cause].wording()}", cause=cause)
+    return Failed(f"{beginning} waiting for confirmation", cause=FailureCause.NOTHING_TO_CONFIRM)
 
 
 def _confirm(

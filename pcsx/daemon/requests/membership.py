@@ -47,7 +47,6 @@ from pcsx.ring.config import Address, RingConfig, RingNode
 from pcsx.ring.exposed_keys import with_exposed
 from pcsx.ring.port import Proposed
 from pcsx.ring.transport.first_trust import fingerprint, public_of
-from pcsx.text.released_texts import FAILURES
 from pcsx.values import Now, split_address
 
 
@@ -560,7 +559,7 @@ def _reply_when_committed(
             if proposed.refusal:
                 return context.fail(Failed(f"not changed: {proposed.refusal}"))
             cause = FailureCause.NOTHING_TO_CHANGE
-            return context.fail(Failed(FAILURES[cause].wording(), cause=cause))
+            return context.fail(Failed("not changed: nothing had to change", cause=cause))
 
         effects: list[Effect] = []
         if member is not None and renames is not None:

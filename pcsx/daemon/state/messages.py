@@ -25,7 +25,6 @@ from pcsx.ring.codec import Codec, Malformed
 from pcsx.ring.port import ViewId
 from pcsx.ring.services.service_messages import is_sent
 from pcsx.ring.transport.frames import Boot, ReachReason
-from pcsx.text.released_texts import PROBE_NOT_RECORDED
 
 Pairs = tuple[tuple[str, str], ...]
 
@@ -145,6 +144,10 @@ class OwedNotification:
     after: tuple[NotifiedOperation, ...]
 
 
+UNRECORDED_PROBE: Final = "probed without a record"
+"""A code in `Declined.why`. No user sees it, and it must not change."""
+
+
 @dataclass(frozen=True, slots=True)
 class Declined:
     """An order has left no operation record: it was not carried out, or is an unrecorded probe.
@@ -160,7 +163,7 @@ class Declined:
     @property
     def is_unrecorded_probe(self) -> bool:
         """Whether the order was a probe that did run, but is not in the operation history."""
-        return PROBE_NOT_RECORDED.matches(self.why)
+        return self.why == UNRECORDED_PROBE
 
 
 @dataclass(frozen=True, slots=True)

@@ -35,7 +35,14 @@ from pcsx.agents.outcome import (
     plain,
 )
 from pcsx.agents.types import OperationStatus, Outcome
-from pcsx.cib.state.status import NodeStateRecord, OperationRecord, ResourceHistory
+from pcsx.cib.state.status import (
+    FACT,
+    MAY_BE_PROMOTED,
+    UNPROBED,
+    NodeStateRecord,
+    OperationRecord,
+    ResourceHistory,
+)
 from pcsx.cib.state.transient import PRIVATE
 from pcsx.common.lean import dataclass
 from pcsx.daemon.state.left_running import LeftRunning
@@ -46,7 +53,6 @@ from pcsx.daemon.state.under_way import UNDER_WAY
 from pcsx.daemon.state.watchdog_attribute import WATCHDOG, weaker_watchdog
 from pcsx.pe.transition import MOVES
 from pcsx.ring.transport.frames import Boot, ReachReason
-from pcsx.text.released_texts import ExitFact, exit_fact
 from pcsx.values import NodeName, Now, parse_count
 
 FEATURE_SET: Final = "3.17.4"
@@ -498,7 +504,7 @@ def _is_probe(order: ActionOrder) -> bool:
 
 def is_unprobed(record: OpRecord) -> bool:
     """Return whether *record* is a placeholder for a resource that may run and was not probed."""
-    return record.status == PENDING and exit_fact(record.reason) is ExitFact.UNPROBED
+    return record.status == PENDING and record.call == 0  # real calls are counted from 1
 
 
 def _as_start(record: OpRecord) -> OpRecord:
@@ -565,6 +571,10 @@ def _xml_attributes(record: OpRecord, name: str, cluster: str) -> Pairs:
         ("op-digest", record.digest),
     ]
 
+    if is_unprobed(record):
+        pairs.append((FACT, UNPROBED))
+    elif record.may_be_promoted:
+        pairs.append((FACT, MAY_BE_PROMOTED))
     if record.restart_digest:
         pairs.append(("op-force-restart", record.restart_params))
         pairs.append(("op-restart-digest", record.restart_digest))

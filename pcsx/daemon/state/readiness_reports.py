@@ -34,6 +34,8 @@ FENCE_EVIDENCE: Final = f"{REPORT_PREFIX}fence-evidence"
 """A member's results about the fencing of each other node (`TargetEvidence`)."""
 NO_VOTE: Final = f"{REPORT_PREFIX}no-vote"
 """Set while a member's disk hangs or has failed, or its log is lost."""
+DIVERGED: Final = f"{REPORT_PREFIX}diverged"
+"""Set while a member cannot apply a committed log entry."""
 WAITS: Final = f"{REPORT_PREFIX}waits"
 """What the DC is waiting for, as a list of `status.model.DcWait`."""
 

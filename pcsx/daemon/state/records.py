@@ -5,15 +5,19 @@ Their fields correspond to those of the CIB's operation history.
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Final
 
 from pcsx.common.lean import dataclass
 from pcsx.pe.transition import MOVES
+from pcsx.text.released_texts import STILL_PROMOTED
 
 RELOADED: Final = "reloaded"
 """The reason in the record of a reload, whose task is `start` or `promote`."""
 STARTS: Final = MOVES | {"start", "promote"}
 """Tasks that make a resource run. A node begins them only while the leader's lease is valid."""
+
+_MAY_BE_PROMOTED: Final = "#may-be-promoted"
 
 OrderId = tuple[int, int, int]
 """The term, transition and action of an order.
@@ -28,7 +32,7 @@ class ActionOrder:
 
     A node refuses terms below the newest it has seen.
     *task* is the argument of the agent, or `cancel` (of *operation* at *interval_ms*), or `delete`
-    (the history). *params* and *meta* are as in `pe.Action`.
+    (the history). *params* and *meta* are as in `GraphAction`.
     """
 
     term: int
@@ -84,5 +88,19 @@ class OpRecord:
     secure_digest: str = ""
     migrate_source: str = ""
     migrate_target: str = ""
+    """A stop has a code here instead (`may_be_promoted`), because the log fixes the format."""
     lock_s: int = 0
     """Since when (epoch seconds) a shutdown lock binds the stopped resource here; 0: no lock."""
+
+    @property
+    def may_be_promoted(self) -> bool:
+        """Whether this is a failed stop of an instance that has not been seen demoted."""
+        if self.task != "stop":
+            return False
+        # A 0.7.0 node sends only the sentence.
+        return self.migrate_target == _MAY_BE_PROMOTED or STILL_PROMOTED.matches(self.reason)
+
+    def as_possibly_promoted(self) -> OpRecord:
+        """Return this failed stop with `may_be_promoted`, and with a reason that says so."""
+        reason = "; ".join(filter(None, (self.reason, STILL_PROMOTED.wording())))
+        return replace(self, reason=reason, migrate_target=_MAY_BE_PROMOTED)

@@ -1,7 +1,7 @@
 """Make actions wait for the probes of resources whose state is unknown and that may be running.
 
 After a daemon restart or a cleanup, a node reports each resource that it had started as a pending
-probe with `ExitFact.UNPROBED`. Pacemaker has no such entries, so its CIBs are not affected.
+probe with the fact `UNPROBED`. Pacemaker has no such entries, so its CIBs are not affected.
 """
 
 from __future__ import annotations

@@ -11,6 +11,7 @@ from __future__ import annotations
 from typing import Final
 
 from pcsx.cib.objects import HistoryOperation, ResourceOperations
+from pcsx.cib.state.status import FACT, MAY_BE_PROMOTED, UNPROBED
 from pcsx.common.lean import dataclass
 from pcsx.pe.actions.fencing import can_fence
 from pcsx.pe.actions.make import ensure_action
@@ -30,7 +31,6 @@ from pcsx.pe.read.operations import on_fail, role_after_failure
 from pcsx.pe.reasons import Why
 from pcsx.pe.recovery.fence_limits import reason_to_spare
 from pcsx.pe.scores import ban, ban_everywhere
-from pcsx.text.released_texts import ExitFact, exit_fact
 from pcsx.values import INFINITY
 
 # Operation statuses
@@ -230,7 +230,7 @@ class HistoryReader:
         ):
             return
 
-        if entry.task == "monitor" and exit_fact(entry.get("exit-reason")) is ExitFact.UNPROBED:
+        if entry.task == "monitor" and entry.get(FACT) == UNPROBED:
             self.work.unprobed.append((rsc, self.node))
         elif entry.task == "start":
             rsc.start_pending = True
@@ -354,8 +354,7 @@ class HistoryReader:
             ban(rsc, self.node)
             note(work, Why.FAILED_STOP, rsc, self.node)
             # If this instance did not count as promoted, a second one would be promoted beside it.
-            may_be_promoted = exit_fact(entry.get("exit-reason")) is ExitFact.MAY_BE_PROMOTED
-            if rsc.top.promotable and may_be_promoted:
+            if rsc.top.promotable and entry.get(FACT) == MAY_BE_PROMOTED:
                 rsc.role = Role.PROMOTED
         elif task == "migrate_to":
             migrations.process_failed_migrate_to(work, rsc, self.node, entry)

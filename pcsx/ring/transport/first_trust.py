@@ -17,8 +17,9 @@ from __future__ import annotations
 
 import base64
 import binascii
+import re
 from collections.abc import Callable
-from enum import Enum, IntEnum, auto
+from enum import Enum, IntEnum
 from typing import Final
 
 from pcsx.common.lean import dataclass
@@ -58,20 +59,34 @@ class TrustMethod(IntEnum):
 class RefusalCause(Enum):
     """Why the other end has refused a handshake. A refusal is never authenticated."""
 
-    ALREADY_IN_CLUSTER = auto()
-    NOT_ACCEPTING = auto()
+    ALREADY_IN_CLUSTER = "already-in-cluster"
+    NOT_ACCEPTING = "not-accepting"
     """Nobody is running `pcsx cluster accept` there."""
-    NO_BOOTSTRAP_KEY = auto()
-    WRONG_SUITE = auto()
+    NO_BOOTSTRAP_KEY = "no-bootstrap-key"
+    WRONG_SUITE = "wrong-suite"
 
 
-_CAUSES: Final = {
+_SENTENCES: Final = {
     RefusalCause.ALREADY_IN_CLUSTER: released_texts.ALREADY_IN_CLUSTER,
     RefusalCause.NOT_ACCEPTING: released_texts.NOT_ACCEPTING,
     RefusalCause.NO_BOOTSTRAP_KEY: released_texts.NO_BOOTSTRAP_KEY,
     RefusalCause.WRONG_SUITE: released_texts.WRONG_SUITE,
 }
-"""The text of each cause. On the wire, a refusal consists of nothing else."""
+_CAUSE_TAG: Final = re.compile(r" ?\[cause=([a-z-]+)(?: cluster=([^]]*))?\] ?")
+"""The part of a refusal that programs read."""
+
+
+def _read_cause(refusal: str) -> tuple[RefusalCause | None, str]:
+    """Return the cause of a *refusal*, and the cluster that it names."""
+    if tag := _CAUSE_TAG.search(refusal):
+        known = {cause.value: cause for cause in RefusalCause}
+        return known.get(tag[1]), tag[2] or ""
+
+    # A 0.7.0 node sends only the sentence.
+    for cause, sentence in _SENTENCES.items():
+        if match := sentence.search(refusal):
+            return cause, match.groupdict().get("cluster", "")
+    return None, ""
 
 
 def public_of(identity: bytes, suite: CipherSuite = CipherSuite.DEFAULT) -> bytes:
@@ -315,6 +330,16 @@ class TrustChannel:
         self.failure = self.failure or reason
         return _REFUSAL + reason.encode()[:500]
 
+    def refuse_for(self, cause: RefusalCause, **details: str) -> bytes:
+        """Refuse for a *cause* that the other end acts on. *details* fill in its sentence."""
+        reason = _SENTENCES[cause].format(**details)
+        self.failure = self.failure or reason
+
+        cluster = f" cluster={details['cluster']}" if "cluster" in details else ""
+        tag = f"[cause={cause.value}{cluster}]"
+        # 0.7.0 matches the whole sentence, so the tag goes where that has a placeholder.
+        return self.refuse(f"{tag} {reason}" if "node" in details else f"{reason} {tag}")
+
     def take(self, data: bytes) -> tuple[list[bytes], bytes | None]:
         """Handle a message. Return the replies, and the payload if the channel is open.
 
@@ -342,13 +367,10 @@ class TrustChannel:
             # attacker could choose one that makes this end retry.
             return "it aborted the handshake; the connection may have been intercepted"
         reason = data.partition(b":")[2].decode(errors="replace") or "refused"
-        for cause, sentence in _CAUSES.items():
-            if match := sentence.search(reason):
-                self.peer_cluster = match.groupdict().get("cluster", "")
-                self.refusal = cause
+        self.refusal, self.peer_cluster = _read_cause(reason)
         self._is_suite_refused = self.refusal is RefusalCause.WRONG_SUITE and not self._is_answered
         self._is_answered = True
-        return reason
+        return _CAUSE_TAG.sub("", reason)
 
     def _explain_bad_message(self) -> str:
         """Return the likely reason why a message is invalid."""
@@ -368,7 +390,7 @@ class TrustChannel:
         self.suite = CipherSuite.FIPS if is_fips else CipherSuite.DEFAULT
         # Without this check, the opener would choose the algorithms.
         if self.suite not in self._suites:
-            return [self.refuse(released_texts.WRONG_SUITE.format(suite=self._suites[0]))]
+            return [self.refuse_for(RefusalCause.WRONG_SUITE, suite=self._suites[0])]
         if self.way is TrustMethod.KEY and self._shared is None:
             return [self.refuse("this node has no bootstrap key")]
         if self.way is TrustMethod.TOKEN and self._shared is None:

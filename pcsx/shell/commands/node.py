@@ -19,7 +19,6 @@ from pcsx.shell.core.words import CommandGroup
 from pcsx.shell.nodes.transient import clear_overrides
 from pcsx.shell.pacemaker.dialect import acts_as_crm
 from pcsx.shell.procedures import migrations, rolling_commands
-from pcsx.text.released_texts import FAILURES
 
 command = CommandGroup(
     "node",
@@ -107,8 +106,7 @@ def utilization(run: Run, words: list[str]) -> None:
 
 
 def _no_such_node(name: str) -> Failed:
-    cause = FailureCause.NO_SUCH_NODE
-    return Failed(FAILURES[cause].format(name=name), cause=cause)
+    return Failed(f"Unable to find a node: {name}", cause=FailureCause.NO_SUCH_NODE)
 
 
 def _print_formatted(run: Run, words: list[str], form: str, verb: str) -> None:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from pcsx.cib.state.status import FACT, UNPROBED
 from pcsx.pe.read.working_set import working_set
-from pcsx.text.released_texts import ExitFact, exit_reason
 from tests.pe.small import NOON, Decision, cluster, history, operation, primitive
 
 WEB = primitive("web", ops="monitor=10s", meta="failure-timeout=60s")
@@ -24,7 +24,7 @@ def test_long_start_is_stopped_before_a_start_elsewhere():
 
 
 def test_resource_that_may_be_running_stays_unprobed():
-    entry = pending("monitor", **{"exit-reason": exit_reason(ExitFact.UNPROBED)})
+    entry = pending("monitor", **{FACT: UNPROBED})
     work = working_set(cluster(WEB, histories={"b": history("web", entry)}), NOON)
     assert [(rsc.id, node.name) for rsc, node in work.unprobed] == [("web", "b")]
 

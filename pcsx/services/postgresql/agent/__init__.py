@@ -9,7 +9,5 @@ standby does not open, and `lag` limits the loss with `mode=async`.
 
 `founding`, `adoption` and `existing` bring a database into the cluster, and `release` takes it out.
 `configuration` validates and applies settings and pg_hba rules, and `inspection` reports on them.
-`server`, `peers` and `cluster` talk to the local server, the other servers and pcsx. The package
-imports only the standard library, `services/ocf/`, `pcsx.common.health` and
-`pcsx.text.released_texts`.
+`server`, `peers` and `cluster` talk to the local server, the other servers and pcsx.
 """

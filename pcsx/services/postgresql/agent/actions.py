@@ -14,6 +14,7 @@ import sys
 from collections.abc import Callable
 from typing import Final
 
+from pcsx.catalog.model import CAUSE_PREFIX, SETTINGS_REJECTED
 from pcsx.common.health import AgentHealth, Condition, critical, warning
 from pcsx.services.ocf.call import (
     FAILED,
@@ -95,6 +96,7 @@ class Agent:
         if server.has_data() and (
             error := server.configuration.check_given() or try_settings(server)
         ):
+            print(CAUSE_PREFIX + SETTINGS_REJECTED, file=sys.stderr)
             raise ActionFailed(CONFIGURATION_REJECTED.wording() + error, NOT_INSTALLED)
         check_node(self.server, self.cluster, record)
         return OK

@@ -14,7 +14,6 @@ import time
 from collections import Counter
 from typing import Final
 
-from pcsx.common.health import Condition
 from pcsx.services.ocf.call import ActionFailed
 from pcsx.services.ocf.files import read, write
 
@@ -37,6 +36,10 @@ def timestamped_path(prefix: str) -> str:
     while os.path.lexists(path := f"{prefix}-{time.strftime('%Y%m%d-%H%M%S')}"):
         time.sleep(0.2)
     return path
+
+
+class OutOfSpace(ActionFailed):
+    """A disk has no room for the base backup."""
 
 
 class BaseBackup:
@@ -131,9 +134,9 @@ class BaseBackup:
             size = needed[os.stat(path).st_dev]
             free = shutil.disk_usage(path).free
             if free < size * 1.1:
-                raise ActionFailed(
+                raise OutOfSpace(
                     f"the base backup needs {size >> 20:,} MB, but {path} has only {free >> 20:,} "
-                    f"{Condition.LOW_SPACE.phrase}. Old data is never deleted automatically; "
+                    "MB free. Old data is never deleted automatically; "
                     f"remove {self._server.data} if you no longer need it"
                 )
 

@@ -19,7 +19,7 @@ from .server import LOCKED, LOCKED_REASON, LocalServer
 
 Report = tuple[int | None, AgentHealth]
 """A promotion score, or None if the server must not be promoted, and the server's health."""
-EXCLUDED: Final = AgentHealth(Condition.NO_FAILOVER.phrase).having(Condition.NO_FAILOVER)
+EXCLUDED: Final = AgentHealth("excluded from failover").having(Condition.NO_FAILOVER)
 
 RECHECK_S: Final = 10
 """The interval at which peers that have responded are checked again."""

@@ -14,9 +14,10 @@ import re
 import shutil
 from typing import Final, NamedTuple
 
-from pcsx.common.health import AgentHealth, warning
+from pcsx.common.health import AgentHealth, Condition, warning
 from pcsx.services.ocf.call import ActionFailed
 from pcsx.services.ocf.files import read, remove, write
+from pcsx.services.postgresql.agent.basebackup import OutOfSpace
 
 from .archive import WalArchive
 from .background import BackgroundJob
@@ -38,6 +39,8 @@ STOP_TIMEOUT_S: Final = 120
 _KEPT: Final = "kept"
 _PRIMARY_STATES: Final = ("in production", "shutting down", "shut down")
 """The states in pg_control that a standby never leaves behind."""
+_OUT_OF_SPACE: Final = "out-of-space"
+"""The marker that says that the last failed rebuild lacked disk space."""
 _NOT_REWOUND: Final = "not-rewound"
 """The marker that says why a base backup was taken in place of a rewind."""
 
@@ -81,7 +84,10 @@ class Rebuild:
     def progress(self, default: str = "") -> AgentHealth:
         """Return the health of a running or failed rebuild; without one, the text *default*."""
         # The file has only the line, because a rebuild can outlive an upgrade or a downgrade.
-        return AgentHealth.from_line(read(self._progress) or default)
+        health = AgentHealth.from_line(read(self._progress) or default)
+        if health.severity and self._server.is_marked(_OUT_OF_SPACE):
+            return health.having(Condition.LOW_SPACE)
+        return health
 
     def refusal(self) -> AgentHealth | None:
         """Return why a recently requested rebuild failed, or None."""
@@ -137,12 +143,16 @@ class Rebuild:
             self._server.unmark("copied")
             remove(self._refusal)
         connection = self._peers.source(primary)
+        self._server.unmark(_OUT_OF_SPACE)
         write(self._progress, f"preparing to follow {primary}")
 
         def work() -> None:
             try:
                 self._keep_or_rebuild(primary, connection, source, rewind)
             except (ActionFailed, OSError) as error:
+                if isinstance(error, OutOfSpace):
+                    self._server.mark(_OUT_OF_SPACE)
+
                 failure = f"cannot copy from {primary}: {error}"
                 if not (is_requested and self._server.postmaster()):
                     write(self._progress, warning(failure).line)

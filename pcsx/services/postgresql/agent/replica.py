@@ -54,7 +54,7 @@ BARRED_S: Final = 60
 _FAILED_MARKER: Final = "promotion-failed"
 _BARRED: Final = warning("its last promotion failed")
 _DELAYED: Final = AgentHealth("replay is delayed on purpose", replica={"serves": True})
-_STALLED: Final = warning(Condition.REPLAY_STALLED.phrase).having(Condition.REPLAY_STALLED)
+_STALLED: Final = warning("WAL replay is stalled").having(Condition.REPLAY_STALLED)
 _BEYOND_LIMIT: Final = warning(
     "it is further behind than maximum_lag_on_failover allows"
 ).with_replica({"is_current": False})
@@ -124,7 +124,7 @@ class ReplicaRole:
         if (score is not None or self._preview) and self._me in read_policy().nofailover:
             return None, health.plus(EXCLUDED)
         if score is not None and (free := self._server.free_wal_bytes()) < PROMOTION_SPACE_BYTES:
-            space = f"{free >> 20} {Condition.LOW_SPACE.phrase}"
+            space = f"{free >> 20} MB free"
             health = warning(f"has only {space} for its WAL, so it cannot be promoted")
             return None, health.having(Condition.LOW_SPACE)
         return score, health
@@ -317,7 +317,7 @@ class ReplicaRole:
             )
             self._evidence.note_following(record.system)
 
-        summary = f"{Condition.FOLLOWING.phrase} {receiver.timeline}, {lag}"
+        summary = f"replica, timeline {receiver.timeline}, {lag}"
         if refusal := self._rebuild.refusal():
             return score, refusal.plus(warning(summary), replay, warning(*warnings))
         notes = map(AgentHealth, self._rebuild.notes())
@@ -567,11 +567,12 @@ class ReplicaRole:
         if verdict == KEEP and (extra := self._rebuild.kept_reason(rewind, source)):
             preserved = Condition.DATA_PRESERVED
             if refusal := self._rebuild.refusal():
-                return None, warning(preserved.phrase).having(preserved).plus(refusal)
+                return None, warning("its data has been preserved").having(preserved).plus(refusal)
             verb = "does" if divergence.common else "may"
             return None, warning(
-                f"has {extra} that the primary {primary} {verb} not have, so {preserved.phrase}. "
-                f"To save its WAL and rewind it, run: {self._cluster.command('rejoin')}"
+                f"has {extra} that the primary {primary} {verb} not have, so its data has "
+                "been preserved. To save its WAL and rewind it, run: "
+                + self._cluster.command("rejoin")
             ).having(preserved)
 
         self._rebuild.begin(primary, source, rewind, is_requested=is_accepted)

@@ -89,7 +89,7 @@ class OutgoingMigration:
         while not _has_exited(client, _REPORT_S):
             job = self._virsh.job() or JobStatistics()
             progress = describe_progress(job) or progress
-            parts = (f"{Condition.MIGRATING.phrase} to {self._target}", progress)
+            parts = (f"migrating to {self._target}", progress)
             health = AgentHealth(", ".join(filter(None, parts))).having(Condition.MIGRATING)
             self._guest.attributes.report_health(health)
             reason = watch.step(job, time.monotonic())

@@ -14,7 +14,6 @@ from pcsx.shell.commands.stonith import levels
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
-from pcsx.text.released_texts import FAILURES
 
 SLOW: Final = 0.5
 """A device that needs more than this fraction of its timeout causes a warning."""
@@ -73,9 +72,8 @@ def test(run: Run, words: list[str]) -> None:
             run.print("There is no fence device, but every node has armed a watchdog for fencing.")
             run.note("To test one, which resets its node, run: pcsx stonith watchdog test NODE")
             return
-        cause = FailureCause.NO_FENCE_DEVICE
         hint = "pcsx stonith create NAME AGENT NAME=VALUE..."
-        raise Failed(FAILURES[cause].wording(), hint, cause)
+        raise Failed("no fence device can be asked", hint, FailureCause.NO_FENCE_DEVICE)
 
     _print_results(run, results)
     targets = [str(node["name"]) for node in known]

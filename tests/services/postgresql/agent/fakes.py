@@ -63,8 +63,6 @@ class FakeServer:
         self.note_start(by_agent=True)
 
     def record_report(self, score: int | None, health: AgentHealth) -> None:
-        # Released nodes have only the line, and must draw the same conclusions from it.
-        assert AgentHealth.from_line(health.line) == health._replace(replica=None)
         self.score = score
         self.health = health.line
         self.conditions = health.conditions

@@ -18,7 +18,7 @@ from pathlib import Path
 
 import pytest
 
-from pcsx.common.health import AgentHealth, ReplicaState, checksum_of
+from pcsx.common.health import ReplicaState, checksum_of
 from pcsx.services.postgresql import agent as postgresql
 from tests.ports import free_port
 
@@ -169,9 +169,6 @@ class PostgresqlNode:
         line = self.attribute("pcsx-health-db")
         fields = json.loads(self.attribute("pcsx-report-db"))
         assert fields["line_checksum"] == checksum_of(line)
-        # Released nodes have only the line, and must draw the same conclusions from it.
-        health = AgentHealth.from_line(line, fields)
-        assert health._replace(replica=None) == AgentHealth.from_line(line)
         return line
 
     def replica_state(self) -> ReplicaState:

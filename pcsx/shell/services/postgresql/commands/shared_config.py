@@ -6,6 +6,7 @@ import time
 from collections.abc import Callable, Iterator
 from typing import Final
 
+from pcsx.catalog.model import SETTINGS_REJECTED
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import read, resources
 from pcsx.common.readiness_model import StartReport
@@ -103,9 +104,11 @@ def validation_findings(database: Database, answers: dict[str, StartReport]) -> 
     is_validated = False
     for node, answer in sorted(answers.items()):
         fault = answer["faults"].get(database.server, "")
+        cause = answer.get("causes", {}).get(database.server)
         if reason := answer["unchecked"].get(database.server):
             nodes_by_error.setdefault(f"the change cannot be validated ({reason})", []).append(node)
-        elif CONFIGURATION_REJECTED.matches(fault):
+        # A 0.7.0 node sends only the sentence.
+        elif cause == SETTINGS_REJECTED or CONFIGURATION_REJECTED.matches(fault):
             nodes_by_error.setdefault(fault, []).append(node)
         # The agent checks the settings first, so any other fault means that they have passed.
         is_validated |= bool(fault) or database.server in answer["validated"]
