@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Iterator
-from dataclasses import fields, is_dataclass
 
 import click
 
-from pcsx import cli, client, protocol
+from pcsx import cli, client
 from pcsx import errors as family
 from pcsx.shell.core.codes import MEANINGS
 
@@ -48,16 +47,13 @@ def errors() -> list[tuple[str, str]]:
 
 
 def client_calls() -> Iterator[tuple[str, tuple[str, ...]]]:
-    """Yield each function and method of `pcsx.client` with its parameters; `?` has a default."""
-    for name, found in sorted(vars(client).items()):
-        if name.startswith("_") or getattr(found, "__module__", "") != client.__name__:
-            continue
-        if not isinstance(found, type):
-            yield name, _parameters(found)
-            continue
-        for method, function in sorted(vars(found).items()):
-            if callable(function) and (method == "__init__" or not method.startswith("_")):
-                yield f"{name}.{method}", _parameters(function)[1:]
+    """Yield each method of the one class that the manual names, with its parameters.
+
+    A parameter with `?` has a default.
+    """
+    for name, function in sorted(vars(client.Instance).items()):
+        if callable(function) and (name == "__init__" or not name.startswith("_")):
+            yield f"Instance.{name}", _parameters(function)[1:]
 
 
 def _parameters(function: object) -> tuple[str, ...]:
@@ -66,21 +62,9 @@ def _parameters(function: object) -> tuple[str, ...]:
     return tuple(each.name + ("" if each.default is each.empty else "?") for each in found)
 
 
-def requests() -> Iterator[tuple[str, tuple[str, ...]]]:
-    """Yield the name of each request with its fields."""
-    for _, found in sorted(vars(protocol).items()):
-        if (
-            isinstance(found, type)
-            and is_dataclass(found)
-            and isinstance(getattr(found, "do", None), str)
-        ):
-            yield found.do, tuple(field.name for field in fields(found))
-
-
 def lines() -> Iterator[str]:
     """Yield all of it, a line each."""
     yield from (" ".join(("command", *words)) for words in commands())
     yield from (f"code {code}" for code in codes())
     yield from (" ".join(("error", *words)) for words in errors())
     yield from (" ".join(("client", name, *words)) for name, words in client_calls())
-    yield from (" ".join(("request", name, *words)) for name, words in requests())

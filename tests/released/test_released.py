@@ -1,7 +1,7 @@
-"""What a released version offered to programs is there in this one: names, options, fields, codes.
+"""What the last release's manual offers to programs is still there: commands, options and codes.
 
-The files beside this one list it, a line each; `python -m tests.released` prints the list of the
-present version, to be kept when it is released.
+The file beside this one lists it. `python -m tests.released` prints the list of this version, which
+replaces it at the next release.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ import pytest
 from pcsx import cli
 from pcsx.pe.reasons import Reason, Why
 from pcsx.pe.transition import Transition
-from tests.released.offer import client_calls, codes, errors, options_of, requests
+from tests.released.offer import client_calls, codes, errors, options_of
 
 FILES = sorted(Path(__file__).parent.glob("*.txt"))
 
@@ -51,13 +51,6 @@ def test_programs_that_use_the_client_run_on(file: Path):
         assert name in now, f"pcsx.client lacks {name}"
         assert now[name][: len(parameters)] == tuple(parameters), name
         assert all(each.endswith("?") for each in now[name][len(parameters) :]), name
-
-
-@pytest.mark.parametrize("file", FILES, ids=lambda file: file.stem)
-def test_requests_keep_their_fields_in_order(file: Path):
-    now = dict(requests())
-    for name, *fields in offered(file, "request"):
-        assert now[name][: len(fields)] == tuple(fields), name
 
 
 DECISION = (

@@ -186,7 +186,6 @@ parameter-unknown: The agent does not accept this parameter. pcsx resource descr
 all parameters.
 parameter-value: The value is not of the type that the agent requires.
 parameter-empty: The parameter has no value. Remove it, or set a value.
-parameter-deprecated: The parameter is deprecated. Use its replacement.
 parameter-not-unique: The value must be unique, but another resource already uses it.
 value-too-long: A single value is limited to 120 KiB, and the options of a resource are limited to \
 1 MiB in total, because agents receive them as environment variables. Store the text in a file, \
@@ -241,8 +240,6 @@ remote-by-create: This command would only partly create a remote or guest node. 
 node add-remote or add-guest.
 remote-clone: The resource that defines a remote or guest node cannot be cloned.
 resource-inside: The resource is in a clone or bundle, and cannot be moved separately.
-resource-tagged: The resource belongs to a tag. pcsx 0.2.0 and earlier refused to delete tagged \
-resources.
 agent-refuses: The agent rejected the parameters; the message gives its reason.
 runs-elsewhere: The resource is running on another node. Starting a second instance can corrupt \
 its data.
@@ -532,8 +529,6 @@ which server has the newest data. Under another name, it could promote a server 
 forgets-running: In maintenance, or if stop-orphan-resources is false, a refresh or cleanup makes \
 the cluster forget a deleted resource that is still running. It is an error if a new name would \
 start that service a second time.
-unordered-removal: Releases up to 0.4.0 do not stop deleted resources in order. Until all nodes \
-are upgraded, run `pcsx resource disable RESOURCE --wait` before you delete or rename a resource.
 replaces-disk: The change would start a virtual machine from a different disk image. This can \
 happen if you load a definition file or backup that was created before a snapshot. Run `pcsx vm \
 show ID` to print the current definition, or use --force if you do want to replace the disk.

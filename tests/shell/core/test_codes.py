@@ -83,9 +83,7 @@ def test_no_explanation_exists_for_an_unused_code() -> None:
             "user",
         )
     }
-    # `explain` goes on knowing the codes of earlier releases.
-    released = {"parameter-deprecated", "parameter-value", "resource-tagged", "unordered-removal"}
-    assert sorted({*MEANINGS} - _given() - made - released) == []
+    assert sorted({*MEANINGS} - _given() - made) == []
 
 
 def test_a_code_is_explained_and_an_unknown_one_refused(shell: Shell) -> None:
