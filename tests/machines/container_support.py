@@ -14,6 +14,7 @@ import contextlib
 import os
 import sys
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Final
 
 from tests.machines.disk_images import cached_package
@@ -102,15 +103,19 @@ printf '[containers]\npids_limit=0\ndefault_ulimits=["nofile=1024:1024","nproc=1
 class LightMachines(DiskMachines):
     """Machines in namespaces, with the same helpers as those that have disks."""
 
-    def __init__(self, count: int, name: str) -> None:
-        super().__init__(count, name, packages=PACKAGES)
+    def __init__(
+        self, count: int, name: str, *, packages: str = PACKAGES, pcsx: Path | None = None
+    ) -> None:
+        super().__init__(count, name, packages=packages)
         self._program = LIGHT_RIG
+        self._pcsx = pcsx
 
     def _boot(self, words: tuple[str, ...]) -> None:
         Machines._boot(self, words)
 
+        package = self._pcsx or cached_package()
         for node in self.nodes:
-            (self.folder(node) / "pcsx.deb").write_bytes(cached_package().read_bytes())
+            (self.folder(node) / "pcsx.deb").write_bytes(package.read_bytes())
         self.everywhere("dpkg --force-unsafe-io --install /host/pcsx.deb")
         self.put("/usr/local/bin/prepare-engines", _LIGHT_ENGINES)
         self.put("/root/setup", _LIGHT_SETUP)

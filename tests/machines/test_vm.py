@@ -129,6 +129,21 @@ def test_move_and_standby_migrate_the_guests(site: Site):
     site.assert_no_reboot()
 
 
+def test_second_instance_is_killed_and_the_first_keeps_running(site: Site):
+    host = site.host_of("vm3")
+    standby = site.other_than(host)
+
+    # QEMU's lock on the image would prevent this, unlike on block storage.
+    (site.hosts.shared / "stray.raw").write_bytes(bytes(1 << 20))
+    xml = site.cluster.run("virsh dumpxml --inactive vm3", host).replace("vm3.raw", "stray.raw")
+    site.cluster.run(f"virsh create /dev/stdin <<'EOF'\n{xml}EOF", standby)
+    assert sorted(site.hosts.hosts_of("vm3")) == sorted((host, standby))
+
+    until(lambda: site.hosts.hosts_of("vm3") == [host], PATIENCE_S, "the second one is gone", 1)
+    site.assert_no_reboot()
+    assert not site.cluster.status()["failures"]
+
+
 def test_refused_migration_keeps_the_guest(site: Site):
     site.machines.everywhere("mv /root/.ssh/authorized_keys /root/.ssh/away")
     try:

@@ -172,6 +172,17 @@ def test_a_planned_move_takes_the_data_along(
     assert cluster.place("crm-ip") == peer and cluster.fenced() == fenced
 
 
+def test_the_mirror_is_encrypted(database: MirroredDatabase, client: Visitor):
+    def count_encrypted_packets() -> int:
+        states = database.cluster.run("ip -statistics xfrm state")
+        return sum(map(int, re.findall(r"\d+\(bytes\), (\d+)\(packets\)", states)))
+
+    before = count_encrypted_packets()
+    client.wait_for_a_success()
+    assert count_encrypted_packets() > before
+    assert "clear text" not in database.cluster.run("pcsx status")
+
+
 def test_a_peer_without_a_disk_cannot_take_over(database: MirroredDatabase, client: Visitor):
     cluster = database.cluster
     primary, peer = database.wait_until_whole()

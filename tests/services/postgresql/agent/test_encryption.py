@@ -41,6 +41,16 @@ def test_reload_turns_tls_on_unless_the_server_has_its_own(node: PostgresqlNode)
     assert connect_as_peer(node) == "t"
 
 
+def test_password_file_is_deleted_when_the_server_stops(node: PostgresqlNode):
+    node.create_database()
+    node.bring_up()
+    assert (node.own / "password").exists()
+
+    node.must("demote")
+    node.must("stop")
+    assert not (node.own / "password").exists()
+
+
 def test_rule_without_scram_does_not_hide_those_of_the_replication_role():
     def list_first_rule(*, needs_scram: bool) -> str:
         text = "\n".join(["local all all peer", *hba.ACCESS, ""])
