@@ -106,12 +106,13 @@ def test_file_that_only_the_configuration_leads_to_is_data(home, search, setting
 
 
 def test_other_users_files_in_a_configured_directory_are_not_data(home, search, monkeypatch):
-    (home / ".env").write_text(f"DATABASE={write(home.parent / 'database/1234').parent}")
+    table = write(home.parent / "database/1234")
+    (home / ".env").write_text(f"DATABASE={table.parent}")
     assert search()
 
-    monkeypatch.setattr(
-        local_data, "_list_uids", lambda _pids: {0, os.getuid() + 1} - {os.getuid()}
-    )
+    if os.getuid() == 0:
+        os.chown(table, 1000, 1000)
+    monkeypatch.setattr(local_data, "_list_uids", lambda _pids: {0})
     assert not search()
 
 

@@ -13,7 +13,10 @@ from pcsx.cib.changes.history import ChangeHistory
 from pcsx.cib.changes.patch import diff
 from pcsx.cib.changes.replica import Change
 from pcsx.cib.document import Cib, parse_element
+from pcsx.cib.security.change_rights import require_places
 from pcsx.cib.security.secrets import with_secrets
+from pcsx.cib.security.subject import Subject
+from pcsx.errors import NotAuthorised
 from tests.daemon.requests.asking import ROOT, asked, code_of, user
 from tests.daemon.requests.rights_everywhere_support import tool
 from tests.sim.cluster import Cluster, set_property
@@ -133,6 +136,18 @@ def test_export_of_a_reader_loads_without_losing_secrets(cluster):
 
     path = "configuration//@value"
     assert loaded.tree.xpath(path) == whole.tree.xpath(path)
+
+
+def test_right_guess_at_a_withheld_secret_is_answered_like_a_wrong_one(cluster):
+    whole = read_cib(cluster, ROOT)
+    without = whole.edited(
+        lambda tree: (pair := tree.find(".//*[@id='a']")).getparent().remove(pair)
+    )
+    bob = Subject("bob")
+
+    # Inserting what is already there would succeed as no change, and anything else would conflict.
+    with pytest.raises(NotAuthorised):
+        require_places(whole, diff(without, whole), bob)
 
 
 def test_user_changes_their_own_secret_beside_withheld_ones(cluster):

@@ -59,3 +59,10 @@ def test_only_a_probed_stack_or_guest_beside_the_clusters_own_is_a_stray(
     nodes = {1: node_after(first), 2: node_after(second)}
     expected = {2: {"#copy:vip": "1 0 100"}} if is_stray else {}
     assert stray_attributes(nodes, Cib.from_bytes(text.encode())) == expected
+
+
+def test_guest_that_a_third_node_is_sending_is_no_stray():
+    primitive = '<primitive id="vip" class="ocf" provider="pcsx" type="vm"/>'
+    text = f"<cib><configuration><resources>{primitive}</resources></configuration></cib>"
+    nodes = {1: node_after("start"), 2: node_after("monitor"), 3: node_after("migrate_to", rc=1)}
+    assert stray_attributes(nodes, Cib.from_bytes(text.encode())) == {}

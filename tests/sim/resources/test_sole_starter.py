@@ -6,8 +6,10 @@ import pytest
 from lxml import etree
 
 from pcsx.daemon.effects import GuardUnits
+from pcsx.daemon.member.sole_starter import SoleStarter
 from pcsx.protocol import Cleanup, SearchCopies
 from tests.sim.cluster import Cluster
+from tests.sim.commands.beside_pacemaker_support import run_pacemaker
 from tests.sim.resources.left_running_support import set_meta
 from tests.sim.resources.reprobes_support import Site, leave_alone
 
@@ -81,6 +83,12 @@ def test_unit_is_not_guarded_where_the_cluster_leaves_it_alone(monkeypatch, chan
     site = GuardedSite(monkeypatch)
     site.edit(change)
     assert site.blocked == blocked
+
+
+def test_no_unit_is_guarded_while_pacemaker_is_running_too(monkeypatch):
+    site = GuardedSite(monkeypatch)
+    run_pacemaker(site.cluster, 2)
+    assert site.blocked == []
 
 
 def test_booting_node_keeps_its_guards_while_it_replays_an_old_maintenance(monkeypatch):
@@ -201,6 +209,23 @@ def test_only_copy_of_a_disabled_stack_is_reported_and_not_killed(site):
     site.calls.clear()
 
     assert len(search(site)) == 1 and site.changes == []
+
+
+def test_copy_on_a_node_in_maintenance_is_not_an_extra_one(site):
+    standby = find_standby(site)
+    member = standby.node.member
+    starter = SoleStarter(member.cluster_state, member.local, boot=0)
+    assert starter.is_extra_copy("stack")
+
+    site.edit(leave_alone("node", standby.id, on=True))
+    assert not starter.is_extra_copy("stack")
+
+
+def test_search_never_kills_the_copy_that_the_cluster_has_started(site, monkeypatch):
+    # Another node's report can be outdated, as during a move.
+    monkeypatch.setattr(SoleStarter, "is_extra_copy", lambda *_: True)
+    search(site)
+    assert site.changes == []
 
 
 def test_stack_that_is_moved_by_hand_in_maintenance_is_not_killed(site):

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from unittest.mock import Mock
+
 import pytest
 
 from pcsx.services.postgresql.agent import hba
-from pcsx.services.postgresql.agent.peers import TLS_OPTIONS
+from pcsx.services.postgresql.agent.peers import TLS_OPTIONS, PeerServers
+from tests.services.postgresql.agent.fakes import World, without_waits  # noqa: F401
 from tests.services.postgresql.agent.real_node import HOST, PostgresqlNode, node  # noqa: F401
 from tests.waiting import until
 
@@ -49,6 +52,27 @@ def test_password_file_is_deleted_when_the_server_stops(node: PostgresqlNode):
     node.must("demote")
     node.must("stop")
     assert not (node.own / "password").exists()
+
+
+@pytest.mark.parametrize(("encryption", "is_required"), [("tls", True), ("none", False)])
+def test_connections_to_peers_require_tls(monkeypatch, encryption, is_required):
+    monkeypatch.setenv("OCF_RESKEY_encryption", encryption)
+    peers = PeerServers(Mock(), Mock(addresses={}))
+    assert ("sslmode=require" in peers.source("n2")) == is_required
+
+
+def test_replica_keeps_its_connection_until_the_primary_accepts_tls(tmp_path, monkeypatch):
+    world = World(tmp_path, 2)
+    monkeypatch.setenv("OCF_RESKEY_encryption", "tls")
+    world["n2"].configure = Mock()
+
+    world.refused.add(("n2", "n1"))
+    assert "cannot apply the new value of encryption yet" in world.monitor("n2")
+    assert not world["n2"].configure.called
+
+    world.refused.clear()
+    world.monitor("n2")
+    assert world["n2"].configure.called
 
 
 def test_rule_without_scram_does_not_hide_those_of_the_replication_role():
