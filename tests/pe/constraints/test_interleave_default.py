@@ -61,3 +61,17 @@ def test_dependent_waits_for_a_primary_on_any_node():
     constraint = order("bases:promote", "agents:start")
     cib = cluster(promotable + AGENT, constraints=constraint, histories=histories)
     assert nodes_of("start", with_setup_defaults(cib)) == set()
+
+
+def test_new_primary_restarts_the_dependents_on_all_nodes():
+    promotable = clone("bases", primitive("base"), "promotable=true")
+    promoted = history("base", operation("base", "start", 2), operation("base", "promote", 3))
+    cib = cluster(
+        promotable + AGENT,
+        nodes="a b c",
+        constraints=order("bases:promote", "agents:start"),
+        histories=dict.fromkeys("bc", started("base") + started("agent"))
+        | {"a": promoted + started("agent")},
+        attributes={"b": "master-base=1000"},
+    )
+    assert nodes_of("stop", with_setup_defaults(cib)) == {*"abc"}
