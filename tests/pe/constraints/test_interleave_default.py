@@ -74,4 +74,4 @@ def test_new_primary_restarts_the_dependents_on_all_nodes():
         | {"a": promoted + started("agent")},
         attributes={"b": "master-base=1000"},
     )
-    assert nodes_of("stop", with_setup_defaults(cib)) == {*"abc"}
+    assert nodes_of("start", with_setup_defaults(cib)) == {*"abc"}

@@ -222,7 +222,8 @@ def test_copy_on_a_node_in_maintenance_is_not_an_extra_one(site):
 
 
 def test_search_never_kills_the_copy_that_the_cluster_has_started(site, monkeypatch):
-    # Another node's report can be outdated, as during a move.
+    # The search's plan and the other node's report can both be from before a move.
+    monkeypatch.setattr("pcsx.status.extra_copies._is_worth_probing", lambda _target: True)
     monkeypatch.setattr(SoleStarter, "is_extra_copy", lambda *_: True)
     search(site)
     assert site.changes == []
