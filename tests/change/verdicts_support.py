@@ -89,7 +89,7 @@ CASES = {name.replace(" ", "-"): Case("", START, *lines) for name, lines in FAUL
              "resource disable a", f"{A} meta target-role=Stopped", running="a b"),
     )
 }  # fmt: skip
-VOLUME = "ocf:pcsx:volume name=v directories=/etc source=n1 size=1G minor=100 port=7800"
+VOLUME = "ocf:pcsx:volume name=v directories=/srv/v source=n1 size=1 minor=100 port=7800"
 CASES["volume-invalid"] = Case(
     "volume-invalid", START, f"resource create v {VOLUME}", f"primitive v {VOLUME}"
 )

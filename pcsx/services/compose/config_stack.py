@@ -6,14 +6,17 @@ variable, which can be a password.
 
 from __future__ import annotations
 
+import hashlib
 import re
+from collections.abc import Mapping
 from typing import Final, Literal, NamedTuple
 
-MountKind = Literal["volume", "bind", "anonymous", "remote"]
-"""A *remote* volume has its own driver or options, as for NFS, and needs no mirror."""
+MountKind = Literal["volume", "bind", "anonymous", "remote", "foreign", "tmpfs", "inherited"]
+"""A *remote* volume is on a file server, and needs no mirror. A *foreign* one has its own driver or
+device, and cannot get one. *inherited* stands for all mounts of the service that is its source."""
 
 _DISPENSABLE_TARGET: Final = re.compile(r"/(var/)?(run|tmp|log|cache)(/.*)?|.*/(logs|\.?cache)/?")
-_DISPENSABLE_SOURCE: Final = re.compile(r"/(var/)?(run|log|cache)(/.*)?|.*[-_/]cache/?")
+_DISPENSABLE_SOURCE: Final = re.compile(r"/(var/)?(run(?!/media/)|log|cache)(/.*)?|.*[-_/]cache/?")
 
 
 class StackMount(NamedTuple):
@@ -66,9 +69,10 @@ class Stack(NamedTuple):
 
     @property
     def volumes(self) -> list[str]:
-        """The engine's names for the named volumes."""
+        """The engine's names for the volumes that can be mirrored."""
         mounts = (mount for service in self.services for mount in service.mounts)
-        return sorted({mount.source for mount in mounts if mount.kind == "volume"})
+        names = {mount.source for mount in mounts if mount.kind in ("volume", "anonymous")}
+        return sorted(names - {""})
 
     @property
     def stop_s(self) -> int:
@@ -98,6 +102,25 @@ class StackFault(NamedTuple):
     """The package or the file that is missing."""
 
 
+class StackDifference(NamedTuple):
+    """How the existing containers of a *service* differ from those that the cluster would start."""
+
+    kind: Literal["project", "file", "service", "mount", "variable", "image"]
+    service: str = ""
+    subject: str = ""
+    """The project or the file in use, a mount's target, the name of a variable, or the image."""
+    actual: str = ""
+    planned: str = ""
+    """These two are the sources of a mount. An empty one stands for no mount."""
+
+
+class StackNeed(NamedTuple):
+    """Something that Compose expects to find on the node, and does not create."""
+
+    kind: Literal["network", "volume", "container", "device"]
+    name: str
+
+
 class StackInspection(NamedTuple):
     """A stack as one node sees it. After a *fault*, the other fields may be incomplete."""
 
@@ -106,13 +129,54 @@ class StackInspection(NamedTuple):
     images: dict[str, LocalImage] = {}
     """Those of its images that the node has."""
     volume_bytes: dict[str, int] = {}
-    """The size of each named volume that has files in the engine's own storage."""
+    """The space that each of the engine's volumes with files would need on a mirror."""
     is_running: bool = False
     has_containers: bool = False
     written_paths: tuple[str, ...] = ()
     """The node's directories and files that the running containers can write."""
     drifted: tuple[str, ...] = ()
     """The services that are running another image than their next start would use."""
+    differences: tuple[StackDifference, ...] = ()
+    missing: tuple[StackNeed, ...] = ()
+    firewall: Literal["intact", "repairable", "lost"] = "intact"
+    """Whether Docker has its firewall rules, and if not, whether a start would restore them."""
+
+
+def name_anonymous_volumes(stack: Stack, images: Mapping[str, LocalImage]) -> Stack:
+    """Return *stack* with the volumes that its *images* declare, and a name for each that has none.
+
+    The names are the same on all nodes. Replicas get none, because they cannot share a volume.
+    """
+    services = []
+    for service in stack.services:
+        inherited = {
+            path
+            for provider in stack.services
+            if StackMount("inherited", provider.name, "", True) in service.mounts
+            for path in _list_volume_paths(provider, images)
+        }
+        mounts = list(service.mounts)
+        declared = _list_volume_paths(service, images) - {mount.target for mount in mounts}
+        mounts += (StackMount("anonymous", "", path, True) for path in sorted(declared - inherited))
+
+        if service.replicas == 1:
+            mounts = [_name_if_anonymous(mount, stack.project, service.name) for mount in mounts]
+        services.append(service._replace(mounts=tuple(mounts)))
+    return stack._replace(services=tuple(services))
+
+
+def _list_volume_paths(service: StackService, images: Mapping[str, LocalImage]) -> set[str]:
+    declared = images[service.image].volumes if service.image in images else ()
+    return {*declared, *(mount.target for mount in service.mounts)}
+
+
+def _name_if_anonymous(mount: StackMount, project: str, service: str) -> StackMount:
+    if mount.kind != "anonymous":
+        return mount
+
+    # podman-compose gives this name to an anonymous volume in the file, and it cannot be changed.
+    digest = hashlib.sha256(mount.target.encode()).hexdigest()
+    return mount._replace(source=f"{project}_{service}_{digest}")
 
 
 def may_be_data(source: str, target: str) -> bool:

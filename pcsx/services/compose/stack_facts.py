@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping, Sequence
 from posixpath import normpath
 from typing import Final
 
+from pcsx.catalog.compose import COMPOSE_AGENT
+from pcsx.cib.document import Cib
+from pcsx.cib.edit.read import agent_of, every_parameter
 from pcsx.errors import Failed
 from pcsx.readiness.machine import data_files, needs
 from pcsx.readiness.machine.facts import MachineFacts
@@ -17,12 +20,18 @@ from pcsx.services.compose.config_stack import Stack, StackFault, StackInspectio
 from pcsx.text.typed_json import decode
 
 _NODES_OWN: Final = re.compile(
-    r"/(etc(/(localtime|timezone|hostname|hosts|resolv\.conf|machine-id|os-release|passwd|group))?"
-    r"|home|var|var/lib)?"
-    r"|/(bin|boot|dev|lib|lib64|proc|run|sbin|sys|tmp|usr(?!/local/.)|etc/ssl/certs"
-    r"|var/(run|lock|log|tmp|cache|lib/(docker|containers)))(/.*)?"
+    r"/etc/(localtime|timezone|hostname|hosts|resolv\.conf|machine-id|os-release|passwd|group)"
+    r"|/tmp(/\.X11-unix)?|/usr(/local)?/bin/docker|/var/lib/docker(/containers|/volumes)?"
+    r"|/(boot|dev|proc|sys|(usr/)?lib/modules|usr/share/zoneinfo|etc/ssl/certs"
+    r"|(var/)?run(?!/media/)|var/lock)(/.*)?"
 )
 """Containers mount these to reach the node that they run on, so they are not meant to follow."""
+_SYSTEM_PATH: Final = re.compile(
+    r"/(etc|home|var|var/lib)?"
+    r"|/(bin|lib|lib64|run|sbin|tmp|usr(?!/local/.)|var/(log|tmp|cache|lib/(docker|containers)))"
+    r"(/.*)?"
+)
+"""These differ between any two nodes, so they are not compared as a stack's configuration."""
 
 
 def inspect_stack(
@@ -37,6 +46,31 @@ def inspect_stack(
         return decode(StackInspection, node.inspect("compose", json.dumps(request)))
     except ValueError:
         raise Failed("its description of the stack has an unknown format") from None
+
+
+def list_stacks(cib: Cib) -> dict[str, Mapping[str, str]]:
+    """Return the parameters of each stack in *cib*, by its resource."""
+    primitives = cib.tree.iterfind("configuration/resources//primitive")
+    ids = (primitive.get("id", "") for primitive in primitives)
+    return {id: every_parameter(cib, id) for id in ids if agent_of(cib, id) == COMPOSE_AGENT}
+
+
+def measure_imports(cib: Cib, directories: Sequence[str], node: MachineFacts) -> dict[str, int]:
+    """Return the size of the volumes that stacks would copy into each of *directories* on *node*.
+
+    Raise a `PcsxError` if its engine cannot say.
+    """
+    sizes = {}
+    for params in list_stacks(cib).values():
+        for directory in directories:
+            if not needs.is_within(params.get("volume_dir", ""), directory):
+                continue
+
+            inspection = inspect_stack(node, params, measures=True)
+            if inspection.fault and inspection.fault.kind in ("no-engine", "no-answer"):
+                raise Failed(inspection.fault.text)
+            sizes[directory] = sum(inspection.volume_bytes.values())
+    return sizes
 
 
 def describe_fault(fault: StackFault, node: MachineFacts) -> Unmet:
@@ -58,13 +92,19 @@ def is_nodes_own(path: str) -> bool:
     return bool(_NODES_OWN.fullmatch(normpath(path)))
 
 
+def is_system_path(path: str) -> bool:
+    """Return whether *path* is in a place that mainly has the files of the operating system."""
+    return bool(_SYSTEM_PATH.fullmatch(normpath(path)))
+
+
 def list_config_mounts(stack: Stack, node: MachineFacts) -> list[str]:
     """Return the bind mounts that an administrator has to put on every node."""
-    written = list_data_mounts(stack, node)
+    written = [path for path in list_data_mounts(stack, node) if not is_system_path(path)]
     return sorted(
         {
             mount.source
             for mount in _list_bind_mounts(stack)
+            if not is_system_path(mount.source)
             if not any(needs.is_within(mount.source, path) for path in written)
         }
     )
@@ -79,16 +119,6 @@ def list_data_mounts(stack: Stack, node: MachineFacts) -> list[str]:
             if mount.is_writable and not _is_config_file(mount, node)
         }
     )
-
-
-def list_anonymous_volumes(stack: Stack, inspection: StackInspection) -> Iterator[tuple[str, str]]:
-    """Yield the service and the path of each volume without a name, also those of its image."""
-    for service in stack.services:
-        paths = {mount.target for mount in service.mounts if mount.kind == "anonymous"}
-        if image := inspection.images.get(service.image):
-            paths |= {*image.volumes} - {mount.target for mount in service.mounts}
-        for path in sorted(paths):
-            yield service.name, path
 
 
 def _list_bind_mounts(stack: Stack) -> list[StackMount]:

@@ -13,6 +13,10 @@ from pcsx.readiness.machine.needs import Unmet
 from pcsx.readiness.machine.service_checks import Params, ServiceChecks
 from pcsx.readiness.start_checks import StartCheck
 
+_KERNEL_IMAGE: Final = "/boot/vmlinuz-"
+_MODPROBE_FILES: Final = ("/etc/modprobe.d/*.conf", "/lib/modprobe.d/*.conf")
+_IPSEC_MODULES: Final = ("xfrm_user", "gcm")
+
 
 class OwnerKind(NamedTuple):
     """Users or groups, whose numbers the meta attribute *attribute* lists as `NAME:NUMBER,...`."""
@@ -55,6 +59,48 @@ def check_software(node: MachineFacts) -> Iterator[Unmet]:
         )
 
 
+def check_modules(node: MachineFacts, *, is_encrypted: bool) -> Iterator[Unmet]:
+    """Require that the modules can be loaded, now and by the kernel that will boot next."""
+    for module in ("drbd", *(_list_ipsec_modules(node) if is_encrypted else ())):
+        if file := _find_blocking_file(node, module):
+            text = f"{file} blocks the module {module}, which volumes need"
+            is_loaded = bool(node.kind(f"/sys/module/{module}"))
+            yield Unmet(f"{text} after a reboot" if is_loaded else text, is_risk=is_loaded)
+
+    running = node.text("/proc/sys/kernel/osrelease").strip()
+    version = node.query("drbd-version", running).out.strip()
+    if version and not version.startswith("8.4.") and not node.text("/proc/drbd"):
+        yield Unmet(f"DRBD {version} is installed, but volumes need the kernel's own DRBD 8.4")
+        return
+
+    installed = [path.removeprefix(_KERNEL_IMAGE) for path in node.paths(f"{_KERNEL_IMAGE}[1-9]*")]
+    newest = max((running, *installed), key=_parse_release)
+    answer = node.query("drbd-version", newest)
+    version = answer.out.strip()
+    if version and not version.startswith("8.4."):
+        text = f"the next boot brings DRBD {version} (Linux {newest}), but volumes need DRBD 8.4"
+        yield Unmet(text, is_risk=True)
+    elif answer.status and newest != running:
+        yield Unmet(f"the next boot brings Linux {newest}, which has no DRBD module", is_risk=True)
+
+
+def _list_ipsec_modules(node: MachineFacts) -> tuple[str, ...]:
+    addresses = (address.ip for link in node.interfaces().values() for address in link)
+    has_ipv4 = any(ip.version == 4 and not ip.is_loopback for ip in addresses)
+    return (*_IPSEC_MODULES, "esp4" if has_ipv4 else "esp6")
+
+
+def _find_blocking_file(node: MachineFacts, module: str) -> str:
+    """Return the file that replaces *module* with a command. A dry run of modprobe ignores that."""
+    rule = re.compile(rf"install\s+{module.replace('_', '[-_]')}\s+(\S*/)?(false|true)\b")
+    files = (file for pattern in _MODPROBE_FILES for file in node.paths(pattern))
+    return next((file for file in files if any(map(rule.match, node.lines(file)))), "")
+
+
+def _parse_release(release: str) -> list[int]:
+    return [int(number) for number in re.findall(r"\d+", release)]
+
+
 def check_owners(node: MachineFacts, kind: OwnerKind, owners: Mapping[str, int]) -> Iterator[Unmet]:
     """Require that the *owners* of the data have the same numbers here, if they exist."""
     for name, wanted in owners.items():
@@ -86,4 +132,11 @@ def _check_volume(check: StartCheck, _params: Params, node: MachineFacts) -> Ite
         yield from needs.as_risks(check_owners(node, kind, owners))
 
 
-CHECKS: Final = ServiceChecks(needs={AGENT.name: _check_volume})
+def _check_kernels(check: StartCheck, node: MachineFacts) -> Iterator[Unmet]:
+    """An upgrade installs a kernel without changing any file of the resource."""
+    if check.agent == AGENT.key and "machine" not in check.skipped:
+        is_encrypted = dict(check.params).get("encryption") != "none"
+        yield from check_modules(node, is_encrypted=is_encrypted)
+
+
+CHECKS: Final = ServiceChecks(needs={AGENT.name: _check_volume}, every_round=_check_kernels)

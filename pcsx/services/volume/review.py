@@ -17,10 +17,10 @@ from pcsx.services.volume.configured import (
     find_users,
     find_volumes,
     format_size,
-    read_record,
     service_of,
 )
 from pcsx.services.volume.fencing import check_duplicates, check_fencing
+from pcsx.services.volume.gate import check_new_data
 from pcsx.services.volume.paths import find_overlap, find_unsuitable
 from pcsx.services.volume.record import parse_record, record_name
 from pcsx.services.volume.settings import VolumeSettings, storage_directory
@@ -69,6 +69,8 @@ class VolumeReview:
             yield from self._check_returning_services()
             for name in sorted(self._after.keys() - self._before):
                 yield from self._check_returning_volume(self._after[name])
+            for name, volume in self._after.items():
+                yield from check_new_data(change, volume, self._before.get(name))
 
     def list_moved(self) -> list[str]:
         """Return the directories that the change moves onto a volume."""
@@ -183,7 +185,7 @@ class VolumeReview:
             yield Finding.error("volume-in-use", "", text, hint=hint)
 
     def _check_returning_volume(self, volume: ConfiguredVolume) -> Iterator[Finding]:
-        """Refuse a volume from an earlier configuration, if its data is outdated or missing."""
+        """Refuse a volume from an earlier configuration, if its data is outdated."""
         change = self._change
         answers = change.facts.ask_nodes(
             read.node_names(change.base),
@@ -202,16 +204,6 @@ class VolumeReview:
                 f"been a plain directory on {listed(released)} since it was last used"
             )
             hint = "To mirror the present data, run the recipe with data= and --update."
-            yield _refuse("volume-outdated", volume.id, text, hint)
-        elif change.is_import and not seals and read_record(change.base, volume.name) is None:
-            source = volume.params.get("source", "its source")
-            text = (
-                f"no node that responds has a copy of {volume.id}, so it would be created from "
-                f"what {source} has in {listed(volume.directories)}"
-            )
-            hint = (
-                f"A backup of the configuration has no data. First restore the files on {source}."
-            )
             yield _refuse("volume-outdated", volume.id, text, hint)
 
     def _check_returning_services(self) -> Iterator[Finding]:

@@ -28,6 +28,8 @@ PARAMETERS: Final = (
 SIZE_MIN: Final = 32 << 20
 SIZE_MAX: Final = 8 << 40
 REBUILD_AFTER: Final = "10min"
+BYTES_PER_INODE: Final = 16 << 10
+"""A volume has room for one file or directory in this much space, however small they are."""
 
 _NAME: Final = r"[A-Za-z0-9][A-Za-z0-9_.-]{0,99}"
 _MINOR_MAX: Final = (1 << 20) - 1

@@ -13,7 +13,7 @@ from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet, is_within
 from pcsx.services.volume.agent.inspection import InspectionRequest, NodeInspection
 from pcsx.services.volume.configured import format_size
-from pcsx.services.volume.settings import STORAGE_DIRECTORY
+from pcsx.services.volume.settings import STORAGE_DIRECTORY, VolumeSettings
 from pcsx.text.typed_json import decode
 
 HEADROOM_BYTES: Final = 128 << 20
@@ -58,6 +58,29 @@ def check_directory(node: MachineFacts, inspection: NodeInspection, path: str) -
         yield Unmet(f"{path} is on shared storage or in memory, not on the node's own disk")
     elif any(is_within(own, path) for own in inspection["own_files"]):
         yield Unmet(f"pcsx itself runs from {path}")
+
+
+def check_storage(
+    node: MachineFacts, inspection: NodeInspection, settings: VolumeSettings
+) -> Iterator[Unmet]:
+    """Require that the node can create a copy of the volume, and connect it."""
+    if settings.is_encrypted and (fault := inspection.get("encryption_fault")):
+        yield Unmet(fault)
+
+    own_bytes = inspection["images"].get(settings.name)
+    if not settings.device:
+        yield from check_space(inspection, settings.size_bytes - (own_bytes or 0))
+        if fault := inspection.get("storage_fault"):
+            yield Unmet(fault)
+    elif own_bytes is None:
+        yield from check_device(node, settings.device)
+
+    # A copy that is running has these numbers itself.
+    if own_bytes is None:
+        if settings.minor in inspection["minors"]:
+            yield Unmet(f"DRBD's minor number {settings.minor} is in use; set another minor=")
+        if settings.port in inspection["ports"]:
+            yield Unmet(f"port {settings.port} is in use; give the volume another port=")
 
 
 def check_space(inspection: NodeInspection, needed_bytes: int) -> Iterator[Unmet]:

@@ -46,6 +46,8 @@ drbd-fence-deleted: The change deletes a constraint with which DRBD keeps outdat
 promoted. DRBD removes it after the resynchronization.
 data-differs: The nodes have different data in a directory that is to be moved onto a volume. \
 Choose one with source=. The others keep theirs as DIRECTORY.before-pcsx.
+volume-source: A volume would be created from one node's files, although another node has \
+different ones. Change its parameter source, or use --force.
 volume-in-use: The change would separate a service from its data. To go back to plain directories, \
 run pcsx volume release.
 volume-kept: A service or its volume was deleted, but the data is kept. The message says where.

@@ -22,7 +22,7 @@ WEB = StackService(
     mounts=(
         StackMount("bind", "/srv/shop/uploads", "/uploads", True),
         StackMount("bind", "/srv/shop/nginx.conf", "/etc/nginx/nginx.conf", True),
-        StackMount("bind", "/var/run/docker.sock", "/var/run/docker.sock", True),
+        StackMount("bind", "/etc/localtime", "/etc/localtime", True),
     ),
 )
 DB = StackService("db", "db:1", mounts=(StackMount("volume", "shop_orders", "/data", True),))

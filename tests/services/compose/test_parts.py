@@ -6,7 +6,13 @@ import pytest
 
 from pcsx.cib.edit.read import every_parameter
 from pcsx.errors import Refused, Severity
-from pcsx.services.compose.config_stack import LocalImage, StackFault, StackInspection, StackMount
+from pcsx.services.compose.config_stack import (
+    StackDifference,
+    StackFault,
+    StackInspection,
+    StackMount,
+    name_anonymous_volumes,
+)
 from pcsx.shell.services.app.recipe import RECIPE
 from pcsx.shell.services.compose.parts import ComposeStack
 from tests.services.compose.node_support import DB, FILES, SHOP, fake_node
@@ -14,6 +20,7 @@ from tests.services.compose.node_support import DB, FILES, SHOP, fake_node
 COMMAND = "recipe app shop compose=/srv/shop/compose.yaml data=none"
 WITH_DATA = SHOP._replace(volume_bytes={"shop_orders": 100 << 20})
 RUNNING = WITH_DATA._replace(is_running=True)
+MOVED = StackDifference("mount", "web", "/data", "/home/a/.shop", "/root/.shop")
 
 
 def gather(*inspections, files=FILES, **given):
@@ -75,21 +82,57 @@ def test_adopted_stack_first_runs_where_its_data_is():
     assert gather(SHOP, SHOP)[0]["first_node"] == ""
 
 
-def test_new_stack_with_the_engines_socket_gets_a_warning(shop):
-    assert "web can create containers" in shop(COMMAND).err
-    assert "can create containers" not in shop(f"{COMMAND} --update").err
+def with_mounts(*mounts, **fields):
+    service = DB._replace(mounts=mounts, **fields)
+    stack = name_anonymous_volumes(SHOP.stack._replace(services=(service,)), {})
+    return SHOP._replace(stack=stack)
 
 
-def test_stack_without_the_engines_socket_gets_no_warning():
-    without_socket = SHOP._replace(stack=SHOP.stack._replace(services=(DB,)))
-    assert gather(without_socket, data="all")[1] == []
+AT_HOME = with_mounts(StackMount("bind", "/root/.shop", "/data", True))
+
+
+def test_old_containers_on_a_standby_do_not_count_against_the_running_ones():
+    assert errors(SHOP._replace(differences=(MOVED,)), RUNNING, data="none") == ""
+
+
+def test_other_mount_cannot_be_forced():
+    (finding,) = gather(RUNNING._replace(differences=(MOVED,)), data="none")[1]
+    assert finding.severity is Severity.ERROR and not finding.force
+
+
+@pytest.mark.parametrize("path", ["/var/run/docker.sock", "/run/podman/podman.sock", "/var/run"])
+def test_stack_that_can_create_containers_needs_an_explicit_choice(path):
+    inspection = with_mounts(StackMount("bind", path, "/socket", False))
+    assert "db can create containers" in errors(inspection, data="all")
+    assert gather(inspection, data="all", engine_socket="allow")[1] == []
 
 
 def test_data_is_named():
-    images = SHOP.images | {"web:1": LocalImage("a", ("/cache",))}
-    _, (left, anonymous, _) = gather(SHOP._replace(images=images))
-    assert "in /srv/shop/uploads, the volume shop_orders," in left.text
-    assert "/cache of web" in anonymous.text
+    assert "in /srv/shop/uploads, the volume shop_orders," in errors(SHOP, SHOP)
+
+    anonymous = with_mounts(StackMount("anonymous", "", "/data", True))
+    assert "the anonymous volume /data of db" in errors(anonymous, anonymous)
+    assert errors(anonymous, anonymous, data="all") == ""
+
+
+@pytest.mark.parametrize(
+    ("kind", "source"),
+    [
+        ("bind", "/usr/share/appdata/shop"),
+        ("bind", "/var/lib/docker/volumes/old/_data"),
+        ("bind", "/run/media/disk/shop"),
+        ("bind", "/home"),
+        ("bind", "/srv/My Photos"),
+        ("foreign", "disk"),
+        ("anonymous", ""),
+    ],
+)
+def test_all_data_is_refused_with_a_mount_that_cannot_be_mirrored(kind, source):
+    inspection = with_mounts(StackMount(kind, source, "/data", True), replicas=2)
+    assert (source or "/data of db") in errors(inspection, inspection, data="all")
+
+    (note,) = gather(inspection, inspection, data="all,none")[1]
+    assert note.severity is Severity.INFO and source in note.text
 
 
 @pytest.mark.parametrize(
@@ -109,7 +152,7 @@ def test_volume_for_logs_or_a_cache_needs_no_choice(source, target, is_refused):
 
 def test_all_data_is_taken_from_the_node_that_has_it():
     variables, findings = gather(SHOP, WITH_DATA, data="all")
-    assert [finding.subject for finding in findings] == ["compose"]
+    assert [finding.severity for finding in findings] == [Severity.INFO]
     assert variables["data"] == "/srv/shop/uploads,/var/lib/pcsx-stacks/shop"
     assert (variables["source"], variables["extra_bytes"]) == ("n2", str(100 << 20))
     assert "source=n2" in variables["agent"]
@@ -133,6 +176,10 @@ def test_all_data_is_taken_from_the_node_that_has_it():
         ((SHOP,), {"port": "81", "ip": "192.0.2.9"}, "only at 127.0.0.1"),
         ((SHOP,), {"files": {"/srv/shop/compose.override.yml": ""}}, "compose.override.yml"),
         ((SHOP,), {"files": {"/srv/shop/.env": "COMPOSE_FILE=compose.yaml:a.yml"}}, "shop/a.yml"),
+        ((SHOP,), {"files": {"/srv/shop/docker-compose.override.yml": ""}}, "docker-compose.over"),
+        ((SHOP, RUNNING._replace(differences=(MOVED,))), {}, "on n2, web has /home/a/.shop at"),
+        ((SHOP._replace(differences=(MOVED,)),), {}, "would give it /root/.shop"),
+        ((AT_HOME,), {"files": {"/home/a/.shop": ""}}, "not /home/a/.shop"),
         ((SHOP,), {"user": "shop"}, "cannot be combined"),
     ],
 )

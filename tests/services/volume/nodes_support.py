@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from dataclasses import dataclass, field
+from fnmatch import fnmatch
 
 import pytest
 
@@ -47,6 +48,9 @@ class Machine:
     links: dict[str, str] = field(default_factory=dict)
     mounts: list[str] = field(default_factory=list)
     users: dict[str, int] = field(default_factory=dict)
+    files: dict[str, str] = field(default_factory=dict)
+    drbd_versions: dict[str, str] = field(default_factory=dict)
+    """The version of DRBD's module in each installed kernel that has one."""
     missing_programs: tuple[str, ...] = ()
     has_module: bool = True
     signature: str = ""
@@ -64,6 +68,12 @@ class Machine:
                 return self._query(*about.split(" ", 1))
             case "program":
                 return "" if about in self.missing_programs else about
+            case "paths":
+                return [path for path in self.files if fnmatch(path, about)]
+            case "text":
+                return self.files.get(about, "")
+            case "lines" if about in self.files:
+                return self.files[about].splitlines()
             case "lines":
                 return {"/proc/self/mounts": self.mounts, "/etc/os-release": ["ID=debian"]}.get(
                     about, []
@@ -73,6 +83,10 @@ class Machine:
         return ""
 
     def _query(self, name: str, argument: str) -> dict:
+        if name == "drbd-version":
+            version = self.drbd_versions.get(argument, "")
+            return {"status": int(not version), "out": version, "err": ""}
+
         out = self.signature if name == "file-system" else ""
         for user, uid in self.users.items():
             if name == "user" and argument in (user, str(uid)):
@@ -99,6 +113,7 @@ class Machine:
             "images": {},
             "minors": [],
             "ports": [],
+            "storage_fault": "",
             "own_files": ["/opt/pcsx/lib/os.py"],
         } | self.inspection
 

@@ -43,7 +43,7 @@ from pcsx.services.compose.agent.stopping import (
     stop_stack,
 )
 from pcsx.services.compose.config import DOCKER, ENGINES, PARAMETERS, PROJECT_NAME, StackSettings
-from pcsx.services.compose.config_stack import Stack
+from pcsx.services.compose.config_stack import LocalImage, Stack, name_anonymous_volumes
 from pcsx.services.ocf.call import (
     FAILED,
     NOT_CONFIGURED,
@@ -74,17 +74,20 @@ Variables = Iterable[tuple[str, str]]
 
 def start(engine: Engine, settings: StackSettings) -> None:
     """Start the containers, and wait until they are running and healthy."""
-    stack, variables = engine.read_stack(settings)
-    version = _compute_version(engine, settings, stack)
+    file, original = engine.read_file(settings)
+    variables = file.list_variables()
+    images = _require_images(engine, original)
+    version = _compute_version(settings, original, images)
+    stack = name_anonymous_volumes(original, images) if settings.volume_dir else original
     previous = load_record(settings.project)
 
     # This comes first, so that a stop knows that the engine may have a start pending.
     record = StackRecord(stack, version, started_s=0)
     save_record(record)
-    volumes.mirror_volumes(engine, settings, stack.volumes, os.environ.get("PCSX_NODE", ""))
+    volumes.mirror_volumes(engine, settings, stack, os.environ.get("PCSX_NODE", ""))
 
     override = locate_file(settings.project, "override.json")
-    write_file(override, render_override(stack, settings, version))
+    write_file(override, render_override(stack, original, settings, version))
     command = [*settings.command, "-f", str(override), "up", "-d", "--no-build", "--remove-orphans"]
     output = engine.run(command, directory=settings.directory)
 
@@ -116,14 +119,17 @@ def _get_resource() -> str:
     return os.environ.get("OCF_RESOURCE_INSTANCE", "").partition(":")[0]
 
 
-def _compute_version(engine: Engine, settings: StackSettings, stack: Stack) -> str:
-    """Return a digest of what the containers are created from. All images must be present."""
+def _require_images(engine: Engine, stack: Stack) -> dict[str, LocalImage]:
     names = [service.image for service in stack.services]
     images = engine.list_images(names)
     if missing := [name for name in names if name not in images]:
         engine.call("ps", "--quiet")  # raises the better error if the engine is down
         raise ActionFailed(f"the image {missing[0]} is missing on this node", NOT_INSTALLED)
+    return images
 
+
+def _compute_version(settings: StackSettings, stack: Stack, images: dict[str, LocalImage]) -> str:
+    """Return a digest of what the containers are created from."""
     digest = hashlib.sha256(json.dumps([stack, images]).encode())
     for path in (*settings.files, *stack.files):
         with suppress(OSError):  # Compose reports it
@@ -192,7 +198,7 @@ def monitor(engine: Engine, settings: StackSettings) -> None:
         raise _report(engine, ContainerFailure(text, exited[0] if exited else None), NOT_RUNNING)
 
     if record is None or record.container_ids != _list_ids(containers):
-        record = _adopt(engine, settings, record)
+        record = _adopt(engine, settings, record, containers)
     _require_no_restart_policy(engine, containers)
 
     failures = list(find_failures(record.stack.services, containers, record.completed))
@@ -241,17 +247,26 @@ def _list_patiently(engine: Engine, project: str) -> list[StackContainer]:
         time.sleep(RESTART_DELAY_S)
 
 
-def _adopt(engine: Engine, settings: StackSettings, record: StackRecord | None) -> StackRecord:
+def _adopt(
+    engine: Engine,
+    settings: StackSettings,
+    record: StackRecord | None,
+    containers: Sequence[StackContainer],
+) -> StackRecord:
     """Return the record for containers that somebody has created or removed by hand."""
     try:
-        stack, _ = engine.read_stack(settings)
+        _, stack = engine.read_file(settings)
     except CannotRun:
         if record is None:
             raise
         stack = record.stack
 
-    # After `down -v`, Compose creates empty volumes on this node's own disk.
-    if unmirrored := volumes.find_unmirrored(engine, settings, stack.volumes):
+    if settings.volume_dir:
+        images = engine.list_images(service.image for service in stack.services)
+        stack = name_anonymous_volumes(stack, images)
+
+    # After `down`, Compose creates empty volumes on this node's own disk.
+    if unmirrored := volumes.find_unmirrored(engine, settings, stack, containers):
         raise ActionFailed(f"the stack was started with the volume {unmirrored[0]} unmirrored")
 
     if record is None:

@@ -15,12 +15,20 @@ from posixpath import basename, join, normpath
 from typing import Final
 
 from pcsx.services.compose.config import DOCKER, StackSettings
-from pcsx.services.compose.config_stack import PublishedPort, Stack, StackMount, StackService
+from pcsx.services.compose.config_stack import (
+    PublishedPort,
+    Stack,
+    StackMount,
+    StackNeed,
+    StackService,
+)
 
 Section = Mapping[str, object]
 
 _SECONDS: Final = {"ms": 0.001, "s": 1, "m": 60, "h": 3600}
 _DEPLOY_POLICIES: Final = {"any": "always", "none": "no"}
+_FILE_SERVER_TYPES: Final = ("nfs", "nfs4", "cifs", "smb3", "ceph", "glusterfs")
+_DOCKER_SOCKET: Final = "/var/run/docker.sock"
 _SHORT_PORT: Final = re.compile(r"(?:\[?(.*?)\]?:)?([\d-]*):[\d-]+(?:/(\w+))?")
 
 
@@ -49,6 +57,62 @@ class ComposeFile:
     def list_variables(self) -> list[tuple[str, str]]:
         """Return the name and value of each variable, so that passwords can be masked."""
         return [pair for service in self._services.values() for pair in _variables(service)]
+
+    def read_environment(self, name: str) -> dict[str, str]:
+        """Return the variables that the containers of the service *name* would get a value for."""
+        variables = _section(self._services[name].get("environment"))
+        values = {key: str(value) for key, value in variables.items() if value is not None}
+        if self._settings.engine != DOCKER:
+            return values
+
+        # Docker Compose prints a file that could be read again, so it doubles each dollar sign.
+        return {key: value.replace("$$", "$") for key, value in values.items()}
+
+    def list_variable_files(self) -> dict[str, list[str]]:
+        """Return each service's required `env_file`s, unless Compose has merged their variables."""
+        return {
+            name: [
+                self._resolve(_text(entry) or _text(_section(entry).get("path")))
+                for entry in _entries(definition["env_file"])
+                if _section(entry).get("required", True)
+            ]
+            for name, definition in self._services.items()
+            if definition.get("env_file")
+        }
+
+    def list_needs(self) -> list[StackNeed]:
+        """Return what must exist on the node before the services can start."""
+        definitions = self._services.values()
+        return sorted({need for definition in definitions for need in self._read_needs(definition)})
+
+    def _read_needs(self, definition: Section) -> Iterator[StackNeed]:
+        mode = _text(definition.get("network_mode"))
+        networks = definition.get("networks")
+        keys = [*_section(networks)] or [*map(_text, _entries(networks))]
+        for key in keys or ([] if mode else ["default"]):
+            if name := self._find_external("networks", key):
+                yield StackNeed("network", name)
+
+        for entry in _entries(definition.get("volumes")):
+            mount = _expand_mount(entry) if isinstance(entry, str) else _section(entry)
+            if name := self._find_external("volumes", _text(mount.get("source"))):
+                yield StackNeed("volume", name)
+
+        for reference in (mode, *map(_text, _entries(definition.get("volumes_from")))):
+            if reference.startswith("container:"):
+                yield StackNeed("container", reference.split(":")[1])
+
+        for entry in _entries(definition.get("devices")):
+            source = _text(entry).partition(":")[0] or _text(_section(entry).get("source"))
+            if source.startswith("/"):  # anything else is a name that a vendor's plugin resolves
+                yield StackNeed("device", source)
+
+    def _find_external(self, section: str, key: str) -> str:
+        """Return the engine's name for the network or volume *key*; empty unless it is external."""
+        entry = _section(_section(self._document.get(section)).get(key))
+        if not (external := entry.get("external")):
+            return ""
+        return _text(entry.get("name")) or _text(_section(external).get("name")) or key
 
     def list_vital_services(self) -> set[str]:
         """Return the services that clients connect to, and all that they depend on.
@@ -100,7 +164,7 @@ class ComposeFile:
             grace_s=_parse_seconds(_text(definition.get("stop_grace_period")) or "10s"),
             uses_host_network=definition.get("network_mode") == "host",
             ports=tuple(filter(None, map(_read_port, _entries(definition.get("ports"))))),
-            mounts=tuple(filter(None, map(self._read_mount, _entries(definition.get("volumes"))))),
+            mounts=tuple(self._read_mounts(definition)),
             digest=hashlib.sha256(json.dumps(behaviour).encode()).hexdigest(),
         )
 
@@ -119,6 +183,22 @@ class ComposeFile:
                 return True
         return False
 
+    def _read_mounts(self, definition: Section) -> Iterator[StackMount]:
+        yield from filter(None, map(self._read_mount, _entries(definition.get("volumes"))))
+
+        for entry in _entries(definition.get("tmpfs")):
+            yield StackMount("tmpfs", "", normpath(_text(entry).partition(":")[0]), True)
+
+        for entry in _entries(definition.get("volumes_from")):
+            provider, *options = _text(entry).removeprefix("service:").split(":")
+            if provider == "container":
+                yield StackMount("foreign", f"of {options[0]}", "", "ro" not in options)
+            else:
+                yield StackMount("inherited", provider, "", True)
+
+        if definition.get("use_api_socket"):
+            yield StackMount("bind", _DOCKER_SOCKET, _DOCKER_SOCKET, True)
+
     def _read_mount(self, entry: object) -> StackMount | None:
         mount = _expand_mount(entry) if isinstance(entry, str) else _section(entry)
         source = _text(mount.get("source"))
@@ -127,6 +207,8 @@ class ComposeFile:
 
         if mount.get("type") == "bind":
             return StackMount("bind", self._resolve(source), target, is_writable)
+        if mount.get("type") == "tmpfs":
+            return StackMount("tmpfs", "", target, True)
         if mount.get("type") != "volume":
             return None
         if not source:
@@ -138,20 +220,20 @@ class ComposeFile:
             return StackMount(
                 "bind", self._resolve(_text(options.get("device"))), target, is_writable
             )
-        if options or _text(volume.get("driver")) not in ("", "local"):
+        if options.get("type") == "tmpfs":
+            return StackMount("tmpfs", source, target, True)
+        if options.get("type") in _FILE_SERVER_TYPES:
             return StackMount("remote", source, target, is_writable)
+        if options.get("device") or _text(volume.get("driver")) not in ("", "local"):
+            return StackMount("foreign", source, target, is_writable)
 
-        external = volume.get("external")
-        name = _text(volume.get("name")) or _text(_section(external).get("name"))
-        default_name = source if external else f"{self._project}_{source}"
-        return StackMount("volume", name or default_name, target, is_writable)
+        name = self._find_external("volumes", source) or _text(volume.get("name"))
+        return StackMount("volume", name or f"{self._project}_{source}", target, is_writable)
 
     def list_files(self) -> Iterator[str]:
         """Yield the files of variables, secrets and configs that the services read."""
-        for definition in self._services.values():
-            for entry in _entries(definition.get("env_file")):
-                if _section(entry).get("required", True):
-                    yield self._resolve(_text(entry) or _text(_section(entry).get("path")))
+        for paths in self.list_variable_files().values():
+            yield from paths
 
         for kind in ("secrets", "configs"):
             used = {
@@ -176,10 +258,14 @@ def default_project(settings: StackSettings, dotenv: str) -> str:
     return re.sub(r"[^-_a-z0-9]", "", name)
 
 
-def render_override(stack: Stack, settings: StackSettings, version: str) -> str:
-    """Return a Compose file that leaves restarts to the cluster. JSON is also valid YAML."""
+def render_override(stack: Stack, original: Stack, settings: StackSettings, version: str) -> str:
+    """Return a Compose file that leaves restarts to the cluster. JSON is also valid YAML.
+
+    It also mounts the anonymous volumes that have a name in *stack*, but not in its *original*.
+    """
     services = {}
-    for service in stack.services:
+    volumes: dict[str, object] = {}
+    for service, in_file in zip(stack.services, original.services, strict=True):
         override: dict[str, object] = {
             # With a restart policy, the container would return when a fenced node boots.
             "restart": "no",
@@ -190,10 +276,19 @@ def render_override(stack: Stack, settings: StackSettings, version: str) -> str:
             override["deploy"] = {"restart_policy": {"condition": "none", "max_attempts": 0}}
         if service.name in settings.images:
             override["image"] = service.image
+
+        named = [mount for mount in service.mounts if mount.kind == "anonymous" and mount.source]
+        if settings.engine != DOCKER:  # podman-compose has named those in the file already
+            targets = {mount.target for mount in in_file.mounts}
+            named = [mount for mount in named if mount.target not in targets]
+        if named:
+            override["volumes"] = [f"{mount.source}:{mount.target}" for mount in named]
+            volumes |= {mount.source: {"external": True, "name": mount.source} for mount in named}
         services[service.name] = override
 
     # podman-compose replaces the containers only if the text of the merged files has changed.
-    return json.dumps({"services": services, "x-pcsx-version": version})
+    document = {"services": services, "x-pcsx-version": version}
+    return json.dumps(document | {"volumes": volumes} if volumes else document)
 
 
 def _expand_mount(text: str) -> Section:

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
 from datetime import datetime
+from posixpath import join, normpath
 from typing import Final, NamedTuple, NotRequired, TypedDict
 
-from pcsx.services.compose.config_stack import StackService, may_be_data
+from pcsx.services.compose.config_stack import StackService
 
 PROJECT_LABEL: Final = "com.docker.compose.project"
 ONE_SHOT_S: Final = 60
@@ -63,6 +64,16 @@ class ContainerJson(TypedDict):
     Mounts: list[_Mount] | None
 
 
+class ContainerMount(NamedTuple):
+    """A volume, or a path of the node, that a container has at *target*."""
+
+    is_volume: bool
+    source: str
+    """The name of the volume, or the path."""
+    target: str
+    is_writable: bool
+
+
 class StackContainer(NamedTuple):
     """A container of the stack."""
 
@@ -77,10 +88,12 @@ class StackContainer(NamedTuple):
     has_restart_policy: bool = False
     is_one_off: bool = False
     """Whether `compose run` has created it."""
-    written_paths: tuple[str, ...] = ()
-    written_volumes: tuple[str, ...] = ()
+    mounts: tuple[ContainerMount, ...] = ()
     variables: tuple[tuple[str, str], ...] = ()
     image_id: str = ""
+    project: str = ""
+    files: tuple[str, ...] = ()
+    """The Compose files from which it was created."""
 
     @classmethod
     def parse(cls, entry: ContainerJson) -> StackContainer:
@@ -90,12 +103,7 @@ class StackContainer(NamedTuple):
         policy = entry["HostConfig"].get("RestartPolicy") or {}
         started = datetime.fromisoformat(state["StartedAt"])
         finished = datetime.fromisoformat(state["FinishedAt"])
-        mounts = [
-            mount
-            for mount in entry["Mounts"] or ()
-            if mount.get("RW")
-            if may_be_data(mount.get("Name") or mount["Source"], mount.get("Destination", ""))
-        ]
+        mounts = (mount for mount in entry["Mounts"] or () if mount["Type"] in ("bind", "volume"))
         variables = (text.partition("=") for text in entry["Config"].get("Env") or ())
 
         return cls(
@@ -108,10 +116,11 @@ class StackContainer(NamedTuple):
             lifetime_s=(finished - started).total_seconds(),
             has_restart_policy=policy.get("Name", "") not in ("", "no"),
             is_one_off=labels.get("com.docker.compose.oneoff") == "True",
-            written_paths=tuple(mount["Source"] for mount in mounts if mount["Type"] == "bind"),
-            written_volumes=tuple(mount["Name"] for mount in mounts if mount["Type"] == "volume"),
+            mounts=tuple(map(_read_mount, mounts)),
             variables=tuple((name, value) for name, _, value in variables),
             image_id=entry["Image"],
+            project=labels.get(PROJECT_LABEL, ""),
+            files=_read_files(labels),
         )
 
     @property
@@ -139,6 +148,18 @@ class StackContainer(NamedTuple):
         if self.state == "running":
             return f"the container {self.name} is unhealthy"
         return f"the container {self.name} is not running (its state is {self.state})"
+
+
+def _read_mount(mount: _Mount) -> ContainerMount:
+    is_volume = mount["Type"] == "volume"
+    source = mount["Name"] if is_volume else normpath(mount["Source"])
+    return ContainerMount(is_volume, source, normpath(mount["Destination"]), bool(mount.get("RW")))
+
+
+def _read_files(labels: dict[str, str]) -> tuple[str, ...]:
+    directory = labels.get(f"{PROJECT_LABEL}.working_dir", "/")
+    files = labels.get(f"{PROJECT_LABEL}.config_files", "").split(",")
+    return tuple(normpath(join(directory, file)) for file in files if file)
 
 
 class ContainerFailure(NamedTuple):

@@ -153,7 +153,13 @@ class Engine:
 
     def list_containers(self, project: str) -> list[StackContainer]:
         """Return all containers of *project*, whoever has created them."""
-        label = f"label={PROJECT_LABEL}={project}"
+        return self._list_labelled(f"label={PROJECT_LABEL}={project}")
+
+    def list_all_containers(self) -> list[StackContainer]:
+        """Return the containers of all Compose projects."""
+        return self._list_labelled(f"label={PROJECT_LABEL}")
+
+    def _list_labelled(self, label: str) -> list[StackContainer]:
         ids = self.call("ps", "--all", "--quiet", "--no-trunc", "--filter", label).split()
         if not ids:
             return []
@@ -188,8 +194,14 @@ class Engine:
             return {}
         return {name: image for only in wanted for name, image in self.list_images([only]).items()}
 
-    def read_stack(self, settings: StackSettings) -> tuple[Stack, list[tuple[str, str]]]:
-        """Return the stack and its variables as Compose reads them, or raise `CannotRun`."""
+    def read_image_variables(self, id: str) -> dict[str, str]:
+        """Return the variables that the image *id* gives its containers."""
+        (entry,) = self._decode(list[_ImageJson], self.call("image", "inspect", "--", id))
+        texts = (entry["Config"] or {}).get("Env") or ()
+        return dict(text.partition("=")[::2] for text in texts)
+
+    def read_file(self, settings: StackSettings) -> tuple[ComposeFile, Stack]:
+        """Return the file as Compose reads it, and the stack in it, or raise `CannotRun`."""
         for path in filter(None, (*settings.files, settings.env_file)):
             if not os.path.isfile(path):
                 raise CannotRun(StackFault("missing-file", f"the file {path} does not exist", path))
@@ -197,7 +209,7 @@ class Engine:
         try:
             document = json.loads(self._print_config(settings))
             file = ComposeFile(document, settings, _find_default_project(settings))
-            return file.read_stack(), file.list_variables()
+            return file, file.read_stack()
         except ValueError as error:
             raise CannotRun(StackFault("invalid", f"in {settings.files[0]}, {error}")) from None
 

@@ -12,12 +12,21 @@ from datetime import datetime
 from typing import Final
 
 from pcsx.services.compose.agent import volumes
+from pcsx.services.compose.agent.comparison import find_differences
 from pcsx.services.compose.agent.containers import StackContainer, is_running
 from pcsx.services.compose.agent.engine import CannotRun, Engine, EngineError, EngineTimedOut
 from pcsx.services.compose.agent.masking import mask_secrets
 from pcsx.services.compose.agent.record import load_record
 from pcsx.services.compose.config import StackSettings
-from pcsx.services.compose.config_stack import LocalImage, Stack, StackFault, StackInspection
+from pcsx.services.compose.config_stack import (
+    LocalImage,
+    Stack,
+    StackFault,
+    StackInspection,
+    may_be_data,
+    name_anonymous_volumes,
+)
+from pcsx.services.volume.settings import BYTES_PER_INODE
 
 TIMEOUT_S: Final = 26
 """It is below the limit of the caller, who could not say what has hung."""
@@ -29,22 +38,30 @@ _MEASURE_S: Final = 5
 
 
 def inspect_stack(engine: Engine, settings: StackSettings, *, measures: bool) -> StackInspection:
-    """Return the stack's state here, with its volumes' sizes if it *measures*, else its paths."""
+    """Return the stack's state here. For a recipe, it also *measures* and compares what exists."""
     stack = None
     try:
-        stack, _ = engine.read_stack(settings)
+        file, stack = engine.read_file(settings)
         files = {*stack.files, *engine.list_variable_files(settings)}
         stack = stack._replace(files=tuple(sorted(files)))
 
         containers = engine.list_containers(stack.project)
         images = engine.list_images(service.image for service in stack.services)
-        return StackInspection(
+        stack = name_anonymous_volumes(stack, images)
+        inspection = StackInspection(
             stack=stack,
             images=images,
-            volume_bytes=_measure_volumes(engine, stack) if measures else {},
             is_running=is_running(containers),
             has_containers=bool(containers),
-            written_paths=() if measures else _list_written_paths(engine, containers),
+        )
+
+        if measures:
+            return inspection._replace(
+                volume_bytes=_measure_volumes(engine, stack, containers),
+                differences=find_differences(engine, settings, file, stack, images),
+            )
+        return inspection._replace(
+            written_paths=_list_written_paths(engine, containers),
             drifted=_list_drifted(stack, images, containers),
         )
     except CannotRun as error:
@@ -80,8 +97,10 @@ def _list_drifted(
     return tuple(sorted(drifted))
 
 
-def _measure_volumes(engine: Engine, stack: Stack) -> dict[str, int]:
-    existing = engine.list_volumes(stack.volumes)
+def _measure_volumes(
+    engine: Engine, stack: Stack, containers: list[StackContainer]
+) -> dict[str, int]:
+    existing = volumes.find_origins(engine, stack, containers)
     hurried_engine = engine.limited_to(_MEASURE_S)
 
     sizes = {}
@@ -93,19 +112,28 @@ def _measure_volumes(engine: Engine, stack: Stack) -> dict[str, int]:
 
 
 def _measure(engine: Engine, directory: str) -> int:
-    """Return the size of *directory*, or that of its file system's data if counting takes long."""
+    """Return the space that *directory* needs, or all of its file system if counting takes long."""
     with suppress(EngineError, IndexError):
-        return int(engine.run(["du", "--summarize", "--block-size=1", directory]).out.split()[0])
+        size, inodes = (
+            int(engine.run(["du", "--summarize", unit, directory]).out.split()[0])
+            for unit in ("--block-size=1", "--inodes")
+        )
+        return max(size, inodes * BYTES_PER_INODE)
 
     usage = os.statvfs(directory)
     return (usage.f_blocks - usage.f_bfree) * usage.f_frsize
 
 
 def _list_written_paths(engine: Engine, containers: list[StackContainer]) -> tuple[str, ...]:
-    active = [container for container in containers if container.is_active]
-    names = (name for container in active for name in container.written_volumes)
+    written = [
+        mount
+        for container in containers
+        for mount in container.mounts
+        if container.is_active and mount.is_writable and may_be_data(mount.source, mount.target)
+    ]
+    names = (mount.source for mount in written if mount.is_volume)
 
-    paths = {path for container in active for path in container.written_paths}
+    paths = {mount.source for mount in written if not mount.is_volume}
     paths.update(map(volumes.locate, engine.list_volumes(names).values()))
     return tuple(sorted(filter(None, paths)))
 

@@ -1,20 +1,22 @@
-"""Keep a stack's named volumes in a mirrored directory.
+"""Keep a stack's volumes in a mirrored directory.
 
 Each volume keeps its name, but becomes a bind mount of `VOLUME_DIR/volumes/NAME`. Removing such a
 volume, as `down -v` and `volume prune` do, leaves the files alone. A `compose up` by hand gets the
-same data on the active node, and fails on a standby.
+same data on the active node, and fails on a standby. An anonymous volume gets a name first.
 """
 
 from __future__ import annotations
 
 import os
 import shutil
+from collections.abc import Iterator, Sequence
 from itertools import count
 from pathlib import Path
 
-from pcsx.services.compose.agent.containers import PROJECT_LABEL
+from pcsx.services.compose.agent.containers import PROJECT_LABEL, StackContainer
 from pcsx.services.compose.agent.engine import Engine, EngineVolume
 from pcsx.services.compose.config import StackSettings
+from pcsx.services.compose.config_stack import Stack
 from pcsx.services.ocf.call import ActionFailed
 
 
@@ -31,17 +33,45 @@ def is_plain(volume: EngineVolume) -> bool:
     return volume["Driver"] == "local" and not (volume.get("Options") or {}).get("device")
 
 
-def find_unmirrored(engine: Engine, settings: StackSettings, names: list[str]) -> list[str]:
-    """Return those of the volumes *names* that should be mirrored, but are not."""
+def find_origins(
+    engine: Engine, stack: Stack, containers: Sequence[StackContainer]
+) -> dict[str, EngineVolume]:
+    """Return the existing volume that has this node's files for each of the stack's volumes."""
+    names = {name: name for name in stack.volumes} | dict(_pair_anonymous(stack, containers))
+    existing = engine.list_volumes(names.values())
+    return {name: existing[actual] for name, actual in names.items() if actual in existing}
+
+
+def _pair_anonymous(
+    stack: Stack, containers: Sequence[StackContainer]
+) -> Iterator[tuple[str, str]]:
+    """Yield our name for each anonymous volume, and that of the volume that a container has."""
+    names = {
+        (service.name, mount.target): mount.source
+        for service in stack.services
+        for mount in service.mounts
+        if mount.kind == "anonymous" and mount.source
+    }
+    for container in containers:
+        for mount in container.mounts:
+            name = names.get((container.service, mount.target))
+            if name and mount.is_volume and not container.is_one_off:
+                yield name, mount.source
+
+
+def find_unmirrored(
+    engine: Engine, settings: StackSettings, stack: Stack, containers: Sequence[StackContainer]
+) -> list[str]:
+    """Return the volumes of *stack* that should be mirrored, but are not."""
     if not settings.volume_dir:
         return []
 
-    existing = engine.list_volumes(names)
-    return [name for name in names if not _is_mirrored(existing.get(name), settings)]
+    origins = find_origins(engine, stack, containers)
+    return [name for name in stack.volumes if not _is_mirrored(origins.get(name), settings)]
 
 
-def mirror_volumes(engine: Engine, settings: StackSettings, names: list[str], node: str) -> None:
-    """Put the volumes *names* into the mirrored directory. No container may be running."""
+def mirror_volumes(engine: Engine, settings: StackSettings, stack: Stack, node: str) -> None:
+    """Put the volumes of *stack* into the mirrored directory. No container may be running."""
     if not settings.volume_dir:
         return
 
@@ -57,22 +87,27 @@ def mirror_volumes(engine: Engine, settings: StackSettings, names: list[str], no
             f"the stack must first start on {settings.source}, which has its volumes"
         )
 
+    names = stack.volumes
     existing = engine.list_volumes(names)
     unmirrored = [name for name in names if not _is_mirrored(existing.get(name), settings)]
-    for name in unmirrored:
-        if name in existing:
-            _release(engine, settings.project, existing[name])
+    replaced = [existing[name] for name in unmirrored if name in existing]
+    users = {id for volume in replaced for id in _list_users(engine, settings.project, volume)}
 
-    for name in names:
-        if not _directory_of(name, settings).exists():
-            _import(engine, existing.get(name), _directory_of(name, settings))
+    # Only a container knows which anonymous volume is its own, so the copies come first.
+    if new := [name for name in names if not _directory_of(name, settings).exists()]:
+        origins = find_origins(engine, stack, engine.list_containers(settings.project))
+        for name in new:
+            _import(engine, origins.get(name), _directory_of(name, settings))
     if not import_marker.exists():
         import_marker.touch()
         _flush(engine, import_marker)
 
+    # Podman refuses to remove a container that another one depends on.
+    if users:
+        engine.call("rm", *(["--depend"] if engine.name == "podman" else []), *sorted(users))
+    for volume in replaced:
+        _remove(engine, volume)
     for name in unmirrored:
-        if name in existing:
-            _remove(engine, existing[name])
         _create(engine, settings, name)
 
 
@@ -84,8 +119,8 @@ def _is_mirrored(volume: EngineVolume | None, settings: StackSettings) -> bool:
     return volume is not None and locate(volume) == str(_directory_of(volume["Name"], settings))
 
 
-def _release(engine: Engine, project: str, volume: EngineVolume) -> None:
-    """Remove the stack's stopped containers that refer to *volume*, which has to be replaced."""
+def _list_users(engine: Engine, project: str, volume: EngineVolume) -> list[str]:
+    """Return the stack's stopped containers that refer to *volume*, which has to be replaced."""
     name = volume["Name"]
     if not locate(volume):
         raise ActionFailed(f"the volume {name} is on other storage, so it cannot be mirrored")
@@ -96,10 +131,7 @@ def _release(engine: Engine, project: str, volume: EngineVolume) -> None:
     ).split()
     if not own.issuperset(users):
         raise ActionFailed(f"the volume {name} is also used by a container outside the stack")
-
-    # Podman refuses to remove a container that another one depends on.
-    if users:
-        engine.call("rm", *(["--depend"] if engine.name == "podman" else []), *users)
+    return users
 
 
 def _import(engine: Engine, volume: EngineVolume | None, directory: Path) -> None:

@@ -34,6 +34,7 @@ _UNPACKING_S: Final = 300
 """How long after unpacking its program a package may create its directory."""
 _FIRST_RUN_S: Final = 60
 """How long after that its first start, and the stop that follows, may write there."""
+_COPY_ON_WRITE: Final = ("bcachefs", "btrfs", "zfs")
 _DYNAMIC_IDS: Final = range(61184, 65520)
 """systemd lends these to units with `DynamicUser=`, and corrects the owners at each start."""
 
@@ -56,6 +57,8 @@ class Content(TypedDict):
     """How many are not empty. Symbolic links count too."""
     bytes: int
     """The space that they would need on a volume."""
+    inodes: NotRequired[int]
+    """How many files, directories and links there are."""
     is_complete: bool
     """False if there were too many to count."""
     last_write_s: int
@@ -79,6 +82,7 @@ class DirectoryFacts(TypedDict):
     originals: list[str]
     free_bytes: int
     """The space on the file system that it is on, or would be."""
+    free_inodes: NotRequired[int]
     content: Content | None
     """Null unless it was asked for, and the directory is an ordinary one."""
 
@@ -98,6 +102,8 @@ class NodeInspection(TypedDict):
     """Where pcsx and its Python are installed."""
     encryption_fault: NotRequired[str]
     """Why the kernel cannot protect a mirror's port, if it cannot."""
+    storage_fault: NotRequired[str]
+    """Why space for a volume's files cannot be reserved, if it cannot."""
 
 
 def inspect(text: str) -> NodeInspection:
@@ -116,7 +122,24 @@ def inspect(text: str) -> NodeInspection:
         ports=_list_ports(drbd_configuration),
         own_files=[os.path.realpath(__file__), os.path.realpath(os.__file__)],
         encryption_fault=_find_encryption_fault(),
+        storage_fault=_find_storage_fault(_find_existing(STORAGE_DIRECTORY)),
     )
+
+
+def _find_storage_fault(directory: str) -> str:
+    """On a full host, a write to such a file system fails, and DRBD drops the copy."""
+    kind = _read_output("stat", "--file-system", "--format=%T", directory).strip()
+    if kind not in _COPY_ON_WRITE:
+        return ""
+
+    text = f"{STORAGE_DIRECTORY} is on {kind}, which cannot reserve space for a volume"
+    if kind != "btrfs":
+        return f"{text}. Use device=, or mount ext4 or XFS there"
+
+    # New files inherit the attribute C, with which Btrfs overwrites them in place.
+    flags = _read_output("lsattr", "-d", directory).partition(" ")[0]
+    command = f"mkdir -p {STORAGE_DIRECTORY} && chattr +C {STORAGE_DIRECTORY}"
+    return "" if "C" in flags else f"{text}. Use device=, or run {command}"
 
 
 def _find_encryption_fault() -> str:
@@ -135,6 +158,7 @@ def _describe(path: str, request: InspectionRequest, until_s: float) -> Director
         sealed_for=read_seal(path),
         originals=list_originals(path),
         free_bytes=_find_free_bytes(path),
+        free_inodes=os.statvfs(_find_existing(path)).f_favail,
         content=None,
     )
     if path in request["measured"] and facts["is_directory"] and not facts["sealed_for"]:
@@ -160,6 +184,7 @@ def _measure(directory: str, program: str, until_s: float) -> Content:
     return Content(
         files=len(files),
         bytes=sum(map(_count_needed_bytes, statuses)),
+        inodes=len(entries),
         is_complete=is_complete,
         last_write_s=int(max((status.st_mtime for _, status in files), default=0)),
         listing=hashlib.sha256(listing.encode()).hexdigest(),
@@ -246,10 +271,15 @@ def _name_owners(statuses: list[os.stat_result]) -> tuple[dict[str, int], dict[s
     return users, groups
 
 
-def _find_free_bytes(path: str) -> int:
+def _find_existing(path: str) -> str:
+    """Return *path*, or the directory in which it would be created."""
     while not os.path.exists(path):
         path = os.path.dirname(path)
-    usage = os.statvfs(path)
+    return path
+
+
+def _find_free_bytes(path: str) -> int:
+    usage = os.statvfs(_find_existing(path))
     return usage.f_bavail * usage.f_frsize
 
 

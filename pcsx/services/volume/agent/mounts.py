@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 
 from pcsx.services.ocf.call import ActionFailed
 from pcsx.services.ocf.files import read_exactly
+from pcsx.services.volume.settings import BYTES_PER_INODE
 
 from .processes import list_programs
 from .programs import run
@@ -41,7 +42,7 @@ def create_file_system(device: str, identifier: str) -> None:
     # Only the service writes here, so nothing is reserved for root. Small file systems would get
     # blocks of 1 KiB by default, which limit their growth.
     options = ("-q", "-F", "-T", "default", "-b", "4096", "-m", "0", "-E", "nodiscard")
-    run("mkfs.ext4", *options, "-U", identifier, device)
+    run("mkfs.ext4", *options, "-i", str(BYTES_PER_INODE), "-U", identifier, device)
 
 
 def mount(device: str, root: str) -> None:

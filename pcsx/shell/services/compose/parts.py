@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
-from posixpath import basename, dirname, join, normpath, splitext
+from posixpath import normpath
 from typing import Final
 
 from pcsx.catalog.compose import COMPOSE_AGENT
@@ -15,14 +15,14 @@ from pcsx.cib.document import Cib
 from pcsx.cib.edit.read import agent_of, every_parameter
 from pcsx.errors import Finding, PcsxError, Refused
 from pcsx.readiness.machine.facts import MachineFacts
-from pcsx.services.compose import launchers
+from pcsx.readiness.machine.unmet_findings import findings_of_unmet
+from pcsx.services.compose import adoption, launchers
 from pcsx.services.compose.config import DOCKER, PARAMETERS, PODMAN, StackSettings
 from pcsx.services.compose.config_stack import Stack, StackInspection
-from pcsx.services.compose.stack_facts import describe_fault, inspect_stack
+from pcsx.services.compose.stack_facts import describe_fault, inspect_stack, list_stacks
 from pcsx.shell.crm.lexer import quote
 from pcsx.shell.services.compose.parts_data import StackData
 from pcsx.shell.services.recipes.part import Gathered, RecipePart
-from pcsx.shell.services.recipes.survey import findings_of_unmet
 from pcsx.shell.services.recipes.template import ANY_TEXT, Values, invalid_value
 from pcsx.text.listing import listed
 
@@ -31,11 +31,11 @@ COMPOSE_VALUES: Final = """\
     engine=: docker or podman, for compose; by default the one that is installed
     project=: Compose's project name, if not its default
     profiles=: the Compose profiles to enable
-    images=: images that replace those in the Compose file, such as web=shop:2.0"""
+    images=: images that replace those in the Compose file, such as web=shop:2.0
+    engine_socket=: allow, to accept a stack that can create containers through docker.sock"""
 
-_STACK_VALUES: Final = ("engine", "project", "profiles", "images")
+_STACK_VALUES: Final = ("engine", "project", "profiles", "images", "engine_socket")
 _OTHER_VALUES: Final = ("command", "unit", "schedule", "user", "directory", "stop_timeout")
-_ENGINE_SOCKETS: Final = ("docker.sock", "podman.sock")
 _START_S: Final = 300
 _STOP_MARGIN_S: Final = 90
 """The time that a stop has beyond the containers' grace periods."""
@@ -77,9 +77,16 @@ class ComposeStack(RecipePart):
         findings = [*data.findings, *_check_port(values, stack), *_check_changes(existing, params)]
         if not existing:
             findings += _check_running_once(values, params, inspections)
-            findings += _check_override_files(params, nodes)
         if not existing or params.get("volume_dir", "") != existing.get("volume_dir", ""):
-            findings += _check_engine_socket(stack)
+            findings += adoption.check_adoption(
+                StackSettings.parse(params),
+                nodes,
+                inspections,
+                is_managed=bool(existing),
+                other_projects=_list_projects(cib).values(),
+            )
+            if not values["engine_socket"]:
+                findings += adoption.check_engine_socket(stack, refuses=not existing)
 
         pairs = " ".join(f"{name}={quote(value)}" for name, value in params.items() if value)
         variables = {
@@ -144,6 +151,8 @@ def _check_values(values: Values) -> None:
             raise invalid_value(name, f"{name}= needs compose=")
         return
 
+    if values["engine_socket"] not in ("", "allow"):
+        raise invalid_value("engine_socket", "the only value of engine_socket is allow")
     for name in filter(values.get, _OTHER_VALUES):
         hint = "Set stop_grace_period in the Compose file." if name == "stop_timeout" else ""
         raise invalid_value(name, f"{name}= cannot be combined with compose=", hint)
@@ -234,17 +243,17 @@ def _explain_unreadable(
         yield Finding.error(finding.code, finding.subject, finding.text, hint=finding.hint)
 
 
+def _list_projects(cib: Cib | None) -> dict[str, str]:
+    """Return the project of each of the cluster's stacks, by its resource."""
+    stacks = {} if cib is None else list_stacks(cib)
+    return {id: params.get("project", "") for id, params in stacks.items()}
+
+
 def _require_own_project(cib: Cib | None, id: str, params: Values) -> None:
     """Two resources with one project would stop each other's containers, and share volumes."""
-    if cib is None:
-        return
-
-    for primitive in cib.tree.iterfind("configuration/resources//primitive"):
-        other = primitive.get("id", "")
-        if other == f"{id}-server" or agent_of(cib, other) != COMPOSE_AGENT:
-            continue
-        if every_parameter(cib, other).get("project") == params["project"]:
-            text = f"{other} already runs the Compose project {params['project']}"
+    for other, project in _list_projects(cib).items():
+        if other != f"{id}-server" and project == params["project"]:
+            text = f"{other} already runs the Compose project {project}"
             raise invalid_value("project", text, "For a second stack, add project=NAME.")
 
 
@@ -268,51 +277,6 @@ def _check_running_once(
         command = StackSettings.parse(params).shell_line("stop")
         hint = f"On all but the node with the right data, run:\n    {command}"
         yield Finding.error("cannot-start", values["id"], text, hint=hint, force="cannot-start")
-
-
-def _check_engine_socket(stack: Stack) -> Iterator[Finding]:
-    """Such a container can create others, which are in no file. `:ro` does not prevent that."""
-    names = [
-        service.name
-        for service in stack.services
-        if any(basename(mount.source) in _ENGINE_SOCKETS for mount in service.mounts)
-    ]
-    if names:
-        text = (
-            f"{listed(names)} can create containers through the engine's socket. Their data does "
-            "not follow the stack, even with data=all, and they may keep running after a move"
-        )
-        yield Finding.warning("recipe-value", "compose", text)
-
-
-def _check_override_files(params: Values, nodes: Sequence[MachineFacts]) -> Iterator[Finding]:
-    """Compose reads an override file only if it is given no file. That may define the volumes."""
-    file = params["file"]
-    if "," in file:
-        return
-
-    overrides: list[str] = []
-    for node in nodes:
-        with suppress(PcsxError):
-            overrides = overrides or _find_override_files(node, file)
-
-    if overrides:
-        text = f"a plain compose up would also read {listed(overrides)}, but the cluster would not"
-        hint = f"To do the same, write compose={','.join([file, *overrides])}"
-        yield Finding.error("recipe-value", "compose", text, hint=hint, force="recipe-value")
-
-
-def _find_override_files(node: MachineFacts, file: str) -> list[str]:
-    directory = dirname(file)
-    if settings := node.settings(f"{directory}/.env", "COMPOSE_FILE"):
-        paths = [normpath(join(directory, name)) for name in settings[-1].split(":")]
-        return paths[1:] if paths[0] == file else []
-
-    stem = splitext(basename(file))[0]
-    if stem not in ("compose", "docker-compose"):
-        return []
-    candidates = (f"{directory}/{stem}.override.{suffix}" for suffix in ("yml", "yaml"))
-    return [*filter(node.kind, candidates)][:1]
 
 
 def _check_port(values: Values, stack: Stack) -> Iterator[Finding]:

@@ -4,17 +4,15 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import suppress
 from typing import Final
 
-from pcsx.errors import Finding, PcsxError, Refused
-from pcsx.readiness.machine.data_files import FileSystems, parse_mounts
+from pcsx.errors import Finding, Refused
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import is_within
+from pcsx.services.compose import placement
 from pcsx.services.compose.config import STACKS_DIRECTORY
-from pcsx.services.compose.config_stack import Stack, StackInspection, may_be_data
-from pcsx.services.compose.stack_facts import list_anonymous_volumes, list_data_mounts
-from pcsx.services.volume.paths import find_unsuitable, split_directories
+from pcsx.services.compose.config_stack import Stack, StackInspection
+from pcsx.services.volume.paths import split_directories
 from pcsx.shell.services.recipes.template import Values, invalid_value
 from pcsx.text.listing import listed
 
@@ -48,9 +46,12 @@ class StackData:
         }
         """Why each of the other nodes has not described the stack."""
         self._volume_dir = existing.get("volume_dir") or f"{STACKS_DIRECTORY}/{stack.project}"
-        self._bind_mounts: dict[str, bool] = {}
-        """The bind mounts with local data, each with whether it is a directory."""
-        self._find_bind_mounts(nodes)
+
+        # Only the active node sees the files inside of a directory that is already mirrored.
+        seeing = self._list_running() or self._inspections
+        self._bind_mounts = placement.survey_bind_mounts(
+            stack, (node for node in nodes if node.name in seeing)
+        )
 
         self.params: dict[str, str] = {}
         """Further parameters of the stack's resource."""
@@ -68,23 +69,7 @@ class StackData:
 
         self.first_node = "" if existing else self._choose_first_node()
         """The node on which a stack that the cluster adopts has been running."""
-        self.findings = [*self._check_left_behind(is_new=not existing), *self._check_anonymous()]
-
-    def _find_bind_mounts(self, nodes: Sequence[MachineFacts]) -> None:
-        # Only the active node sees the files inside of a directory that is already mirrored.
-        running = self._list_running()
-        for node in nodes:
-            if node.name not in (running or self._inspections):
-                continue
-            with suppress(PcsxError):
-                mounts = parse_mounts(node.lines("/proc/self/mounts"))
-                # A volume's own directories must stay in the list when the recipe runs again.
-                others = [mount for mount in mounts if not mount.source.startswith("/dev/drbd")]
-                storage = FileSystems(others, fstab=[], moving=(), has_providers=False)
-                for path in list_data_mounts(self._stack, node):
-                    if storage.is_local(node.real_path(path)):
-                        is_directory = node.kind(path) in ("", "directory")
-                        self._bind_mounts[path] = is_directory and self._bind_mounts.get(path, True)
+        self.findings = [*self._check_left_behind(is_new=not existing)]
 
     def _list_directories(self) -> list[str]:
         """Return the entries of the value `data`, with the stack's directories instead of `all`."""
@@ -100,11 +85,7 @@ class StackData:
             return entries
 
         entries.remove(ALL)
-        entries += (
-            path
-            for path, is_directory in sorted(self._bind_mounts.items())
-            if is_directory and not any(find_unsuitable([path]))
-        )
+        entries += placement.list_mirrorable(self._bind_mounts)
         # It is mirrored even without volumes, so that one which is added later follows too.
         entries.append(self._volume_dir)
 
@@ -159,55 +140,17 @@ class StackData:
         return [name for name, facts in self._inspections.items() if facts.volume_bytes]
 
     def _check_left_behind(self, *, is_new: bool) -> Iterator[Finding]:
-        if "none" in self._directories:
-            return
-
-        mounts = (mount for service in self._stack.services for mount in service.mounts)
-        sources = {
-            mount.source
-            for mount in mounts
-            if may_be_data(mount.source, mount.target) and mount.is_writable
-        }
-        places = [
-            path
-            for path in sorted(self._bind_mounts.keys() & sources)
-            if not any(is_within(path, directory) for directory in self._directories)
-        ]
-        volumes = [] if self.params else sorted(sources.intersection(self._stack.volumes))
-        places += (f"the volume {name}" for name in volumes)
-        if not places:
-            return
-
-        id = self._values["id"]
-        # The list is never shortened, because the user has to decide about each place.
-        text = f"the stack keeps data in {', '.join(places)}, which would not follow it"
-        advice = "To mirror it, add data=all. If it is dispensable, add data=none."
-        if ALL in self._values["data"].split(","):
-            advice = "Mount a directory of its own. If it is dispensable, write data=all,none."
-        if self._bind_mounts.keys() & places:
-            advice += " If nothing writes to a bind mount, add :ro to it."
+        choice = placement.MirrorChoice(
+            self._directories,
+            has_volumes=bool(self.params),
+            is_all=ALL in self._values["data"].split(","),
+            is_rest_dispensable="none" in self._directories,
+        )
+        places = placement.find_left_behind(self._stack, self._bind_mounts, choice)
 
         # An existing stack is held on its node instead, and its playbook keeps working.
-        if is_new and self._node_count > 1:
-            yield Finding.error("recipe-value", "data", text, hint=advice)
-        else:
-            yield Finding.warning("recipe-value", id, f"{text}. {advice}")
-
-    def _check_anonymous(self) -> Iterator[Finding]:
-        if "none" in self._directories:
-            return
-
-        places = {
-            f"{path} of {service}"
-            for facts in self._inspections.values()
-            for service, path in list_anonymous_volumes(self._stack, facts)
-        }
-        if places:
-            text = (
-                f"the data in an anonymous volume stays on its node ({listed(sorted(places))}). "
-                "Mount a named volume there, or a tmpfs if the data is dispensable."
-            )
-            yield Finding.warning("recipe-value", self._values["id"], text)
+        refuses = is_new and self._node_count > 1
+        return placement.check_left_behind(self._values["id"], places, choice, refuses=refuses)
 
 
 def _explain_silence(inspection: StackInspection | None) -> str:

@@ -40,6 +40,8 @@ class RecipeRun:
         self._session = Session(run)
         # Only the nodes that run the service need the agent.
         self._session.tolerated_codes = ("agent-unknown",)
+        # A recipe compares the nodes' data itself, and lets the user choose between them.
+        run.accept_error("volume-source")
         self._survey = _make_survey(run, recipe, given)
         # A shape only arranges existing resources, so it has no prerequisites to check.
         self._is_live_service = run.is_live and not recipe.is_shape

@@ -13,10 +13,10 @@ from pcsx.cib.document import Cib
 from pcsx.errors import Finding, PcsxError, Refused
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
+from pcsx.readiness.machine.unmet_findings import findings_of_unmet
 from pcsx.shell.services.recipes.part import Gathered
 from pcsx.shell.services.recipes.recipe import Recipe
 from pcsx.shell.services.recipes.template import Values, nodes_in
-from pcsx.text.listing import listed
 
 _Result = TypeVar("_Result")
 
@@ -28,23 +28,6 @@ def _differences(values_by_node: Mapping[str, Values]) -> Iterator[tuple[str, st
         if len(set(by_node.values())) > 1:
             values = ", ".join(f"{value or 'none'} on {node}" for node, value in by_node.items())
             yield name, f"the nodes differ in {name}: {values}"
-
-
-def findings_of_unmet(id: str, unmet_by_node: Mapping[str, list[Unmet]]) -> Iterator[Finding]:
-    """Yield one finding for all nodes that lack the same prerequisite of the service *id*."""
-    nodes_by_unmet: dict[Unmet, list[str]] = {}
-    for node, unmet_needs in unmet_by_node.items():
-        for unmet in dict.fromkeys(unmet_needs):
-            nodes_by_unmet.setdefault(unmet, []).append(node)
-
-    for unmet, nodes in nodes_by_unmet.items():
-        text = f"on {listed(nodes)}, {unmet.text}"
-        commands = "".join(f"\n    {line}" for line in unmet.fix.splitlines())
-        hint = f"Run on {', '.join(nodes)}:{commands}" if commands else ""
-        if unmet.is_risk:
-            yield Finding.warning("start-risk", id, f"{text}. {hint}" if hint else text)
-        else:
-            yield Finding.error("cannot-start", id, text, hint=hint, force="cannot-start")
 
 
 class NodeSurvey:

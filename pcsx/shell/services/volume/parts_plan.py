@@ -14,9 +14,9 @@ from pcsx.cib.edit.nodes import remote_names
 from pcsx.errors import Finding, Refused
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
-from pcsx.services.volume import readiness, suitability
+from pcsx.services.volume import readiness, sizing
 from pcsx.services.volume.agent.inspection import NodeInspection
-from pcsx.services.volume.configured import ConfiguredVolume, find_volumes, format_size, read_record
+from pcsx.services.volume.configured import ConfiguredVolume, find_volumes, read_record
 from pcsx.services.volume.settings import parse_size
 from pcsx.shell.output.running import nodes_of
 from pcsx.shell.services.recipes.template import Values, invalid_value
@@ -28,11 +28,7 @@ EXTRA_BYTES: Final = "extra_bytes"
 _FIRST_MINOR: Final = 100
 _FIRST_PORT: Final = 7800
 _GIBIBYTE: Final = 1 << 30
-_USABLE_SHARE: Final = 0.8
-"""What is left of a small volume after the file system's journal and tables."""
 _PROMOTE_S: Final = 300
-_COPIED_BYTES_PER_S: Final = 2 << 20
-_COPIED_FILES_PER_S: Final = 100
 
 
 class VolumePlan:
@@ -88,10 +84,9 @@ class VolumePlan:
         self._choose_identity(cib, ())
 
     def complete(self, cib: Cib, nodes: Sequence[MachineFacts]) -> None:
-        """Choose what is missing from what the *nodes* have, and check them."""
+        """Choose what is missing from what the *nodes* have. The change's review checks them."""
         _require_members(cib, [node.name for node in nodes])
         survey = DataSurvey(self._values, nodes, self._directories, self._added)
-        self.findings += survey.check(self._check_node)
 
         try:
             self._choose_all(cib, survey)
@@ -112,13 +107,6 @@ class VolumePlan:
 
         self._choose_size(survey, source)
         self._choose_owners(cib, survey, source)
-        if self._existing is None:
-            self.findings += survey.check(self._check_storage)
-
-    def _check_node(self, node: MachineFacts, inspection: NodeInspection) -> Iterator[Unmet]:
-        yield from readiness.check_software(node)
-        for path in self._added:
-            yield from suitability.check_directory(node, inspection, path)
 
     def _reuse(self, former: str, survey: DataSurvey) -> None:
         """Go back to the volume *former*, which has the data of the sealed directories."""
@@ -194,7 +182,7 @@ class VolumePlan:
 
     def _choose_size(self, survey: DataSurvey, source: str) -> None:
         contents = survey.list_contents(source)
-        data_bytes = sum(content["bytes"] for content in contents)
+        data_bytes = sum(map(sizing.count_needed_bytes, contents))
         data_bytes += int(self._values.get(EXTRA_BYTES) or 0)
         files = sum(content["files"] for content in contents)
 
@@ -206,29 +194,7 @@ class VolumePlan:
             self.promote_s += 24 * 3600
         if not has_size:
             self.params["size"] = f"{2 * data_bytes // _GIBIBYTE + 1}G"
-        self.promote_s += data_bytes // _COPIED_BYTES_PER_S + files // _COPIED_FILES_PER_S
-
-        if data_bytes > (room := self._find_room(survey, source)):
-            text = f"the data needs {format_size(data_bytes)}, but only {format_size(room)} fits"
-            hint = "First run pcsx volume grow." if self._existing else "Choose a larger volume."
-            self.findings.append(
-                Finding.error("volume-size", "size", text, hint=hint, force="volume-size")
-            )
-
-    def _find_room(self, survey: DataSurvey, source: str) -> int:
-        """Return how many more bytes of data the volume can take."""
-        moved_in = self._existing.moved_in if self._existing else []
-        for path in moved_in:
-            facts = survey.inspections[source]["directories"].get(path)
-            if facts and not facts["sealed_for"]:  # the volume is mounted there
-                return facts["free_bytes"]
-
-        if self.params["device"]:
-            devices = [facts["device_bytes"] for facts in survey.inspections.values()]
-            capacity = min(filter(None, devices), default=1 << 60)  # `check_device` reports that
-        else:
-            capacity = parse_size(self.params["size"])
-        return int(capacity * _USABLE_SHARE)
+        self.promote_s += sizing.estimate_copy_s(data_bytes, files)
 
     def _choose_owners(self, cib: Cib, survey: DataSurvey, source: str) -> None:
         """Note the numbers of the data's owners, so that any later node is checked too."""
@@ -249,17 +215,6 @@ class VolumePlan:
                 yield from readiness.check_owners(node, kind, numbers)
 
         self.findings += survey.check(check_owners)
-
-    def _check_storage(self, node: MachineFacts, inspection: NodeInspection) -> Iterator[Unmet]:
-        if self.params["encryption"] != "none" and (fault := inspection.get("encryption_fault")):
-            yield Unmet(fault)
-
-        own_bytes = inspection["images"].get(self.params["name"])
-        if not self.params["device"]:
-            needed_bytes = parse_size(self.params["size"]) - (own_bytes or 0)
-            yield from suitability.check_space(inspection, needed_bytes)
-        elif own_bytes is None:
-            yield from suitability.check_device(node, self.params["device"])
 
 
 def _require_members(cib: Cib, nodes: Sequence[str]) -> None:

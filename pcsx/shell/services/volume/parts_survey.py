@@ -12,13 +12,13 @@ from typing import TypeVar
 from pcsx.errors import Finding, PcsxError, Refused
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
+from pcsx.readiness.machine.unmet_findings import findings_of_unmet
 from pcsx.services.volume import sources
 from pcsx.services.volume.agent.inspection import Content, NodeInspection
 from pcsx.services.volume.agent.seals import ORIGINAL_SUFFIX
 from pcsx.services.volume.configured import format_size
 from pcsx.services.volume.readiness import GROUPS, USERS, OwnerKind, look_up
 from pcsx.services.volume.suitability import inspect_node
-from pcsx.shell.services.recipes.survey import findings_of_unmet
 from pcsx.shell.services.recipes.template import Values, invalid_value
 from pcsx.text.listing import listed
 
@@ -138,15 +138,12 @@ class DataSurvey:
             others = sources.list_differing(contents, source)
             kept = f"{path}{ORIGINAL_SUFFIX}"
 
-            if sources.has_data(contents[source]):
-                text = f"{path} will be copied from {source}, and the original kept as {kept}."
-                yield Finding.info("note", id, text)
-            elif others and not self._values["source"]:
-                text = f"{path} has no data on {source}, which runs {id}, but on {listed(others)}"
-                hint = "Add source=NODE to choose the node whose data the service gets."
-                yield Finding.error("data-differs", id, text, hint=hint)
+            # The review of the change refuses an empty source if another node has files.
+            if not sources.has_data(contents[source]):
                 continue
 
+            text = f"{path} will be copied from {source}, and the original kept as {kept}."
+            yield Finding.info("note", id, text)
             if others:
                 text = (
                     f"{id} will not see the other data in {path} on {listed(others)}, which will "

@@ -62,7 +62,7 @@ def test_override_also_replaces_the_policy_under_deploy():
     stack = read({"deploy": {"restart_policy": {"condition": "any"}}, "stop_grace_period": "1m30s"})
     assert (stack.services[0].restart, stack.stop_s) == ("always", 90)
 
-    override = json.loads(render_override(stack, SETTINGS, ""))["services"]["web"]
+    override = json.loads(render_override(stack, stack, SETTINGS, ""))["services"]["web"]
     assert override["deploy"]["restart_policy"]["condition"] == "none"
 
 
