@@ -17,6 +17,14 @@ def stopped_resources(value: Status) -> list[str]:
     return sorted({rsc["name"] for rsc in expected if not rsc["agent"].startswith("stonith:")} - up)
 
 
+def severity_of(value: Status) -> int:
+    """Return the exit status for monitoring systems: 0 is OK, 1 warning, 2 critical."""
+    severities = {problem["severity"] for problem in value["problems"]}
+    if "critical" in severities:
+        return 2
+    return 1 if "warning" in severities else 0
+
+
 def is_running(resource: StatusPrimitive, online: set[str]) -> bool:
     """Return whether *resource* is healthy on one of the *online* nodes."""
     return not resource["failed"] and not online.isdisjoint(resource["nodes"])

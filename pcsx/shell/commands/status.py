@@ -152,8 +152,8 @@ def _report_unknown(run: Run, reason: str, hint: str) -> None:
 
 
 def _report_check(run: Run, value: Status) -> None:
-    from pcsx.shell.output.status import labelled_readiness, readiness_text, severity_of
-    from pcsx.status.expected_resources import stopped_resources
+    from pcsx.shell.output.status import labelled_readiness, readiness_text
+    from pcsx.status.expected_resources import severity_of, stopped_resources
 
     if run.pacemaker is not None and not value["observed"]:
         from pcsx.cib.pacemaker.of_pacemaker import NO_STATUS, NO_STATUS_HINT

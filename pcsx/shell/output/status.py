@@ -477,11 +477,3 @@ def _node_lines(value: Status, *, full: bool) -> list[str]:
         state = node["state"] if value["observed"] else "never seen"
         lines.append(f"  {node['name']:<{width}}  {state}{load}{tail}")
     return lines or ["  none"]
-
-
-def severity_of(value: Status) -> int:
-    """Return the exit status for monitoring systems: 0 is OK, 1 warning, 2 critical."""
-    severities = {problem["severity"] for problem in value["problems"]}
-    if "critical" in severities:
-        return 2
-    return 1 if "warning" in severities else 0

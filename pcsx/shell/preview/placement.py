@@ -7,10 +7,13 @@ from datetime import datetime
 
 from pcsx.cib.document import Cib
 from pcsx.errors import Failed
+from pcsx.pe.assign.partners import needs_of
+from pcsx.pe.read.working_set import read_constraints, working_set
 from pcsx.pe.reasons import Why
 from pcsx.pe.schedule import schedule
 from pcsx.pe.simulation.simulate import carry_out
 from pcsx.shell.output.running import nodes_of
+from pcsx.text.listing import listed
 
 
 def settled(cib: Cib, wall: datetime) -> Cib:
@@ -61,10 +64,7 @@ def check_move(
     if node not in nodes:
         require_data_on(cib, id, node, wall)
 
-        # The resource may follow a primary, whose move is what the scheduler refuses.
-        reasons = schedule(moved, wall).reasons
-        is_stale = any(reason.why is Why.STALE_COPY and reason.node == node for reason in reasons)
-        cause = f", because the data on {node} is not up to date" if is_stale else ""
+        cause = _describe_cause(moved, id, node, wall)
         raise Failed(
             f"'{id}' would not run on {node}; it would {_describe_placement(nodes)}{cause}",
             f"pcsx why {id} --on {node}",
@@ -77,6 +77,23 @@ def check_move(
             f"To keep it there, run pcsx resource move {id} {node} --keep-constraint, or set "
             "resource-stickiness on the resource.",
         )
+
+
+def _describe_cause(moved: Cib, id: str, node: str, wall: datetime) -> str:
+    """Return a clause on what else keeps *id* from *node*, if anything does."""
+    # The resource may follow a primary, whose move is what the scheduler refuses.
+    reasons = schedule(moved, wall).reasons
+    if any(reason.why is Why.STALE_COPY and reason.node == node for reason in reasons):
+        return f", because the data on {node} is not up to date"
+
+    work = working_set(moved, wall)
+    read_constraints(work)
+    resource = work.by_id[id]
+    partners = {need.topmost.id for need, _ in needs_of((resource, False), lambda _need: False)}
+    partners.discard(resource.topmost.id)
+
+    absent = sorted(partner for partner in partners if node not in nodes_of(moved, partner))
+    return f", because it must run with {listed(absent)}" if absent else ""
 
 
 def require_data_on(cib: Cib, id: str, node: str, wall: datetime) -> None:

@@ -7,6 +7,7 @@ could not check it. It stays unconfirmed meanwhile, so the cluster undoes it if 
 from __future__ import annotations
 
 import io
+import os
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, nullcontext, redirect_stderr, suppress
@@ -135,7 +136,8 @@ class Verification:
     def _fail(self, error: PcsxError | KeyboardInterrupt) -> BaseException:
         """Roll back, and return *error* with the outcome."""
         with suppress(OSError):  # the terminal may be gone, which must not end the rollback
-            self._session.report("Rolling back ... (press Ctrl-C to stop waiting)")
+            hint = " (press Ctrl-C to stop waiting)" if os.isatty(0) else ""
+            self._session.report(f"Rolling back ...{hint}")
         if isinstance(error, KeyboardInterrupt):
             with redirect_stderr(io.StringIO()):
                 outcome = self._roll_back(error)

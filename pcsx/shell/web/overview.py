@@ -16,11 +16,12 @@ Each node has a *phase*:
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 from pcsx.common.problems import Problem
 from pcsx.common.status_model import (
     FencingSummary,
+    ServiceDetails,
     Status,
     StatusCluster,
     StatusNode,
@@ -28,6 +29,7 @@ from pcsx.common.status_model import (
     StatusResource,
     leaves,
 )
+from pcsx.shell.web.offers import list_node_actions, list_service_actions
 from pcsx.shell.web.overview_model import (
     ClusterRow,
     NodeRow,
@@ -37,6 +39,7 @@ from pcsx.shell.web.overview_model import (
     ResourceRow,
     RowLevel,
 )
+from pcsx.status.expected_resources import severity_of
 from pcsx.status.fencing_status import awaits_lease
 
 UP_PHASES: Final = ("online", "silent", "heard", "standby", "maintenance")
@@ -52,19 +55,32 @@ PHASE_SEVERITIES: Final[dict[str, RowLevel]] = {
     "fencing": "critical",
     "off": "warning",
 }
+_LEVELS: Final[tuple[RowLevel, ...]] = ("good", "warning", "critical")
 PHASE_LABELS: Final = {"heard": "online", "silent": "not responding", "fencing": "being fenced"}
+
+
+class _ServiceFacts(NamedTuple):
+    """What all rows need from the status."""
+
+    up_nodes: set[str]
+    details: dict[str, ServiceDetails]
+    excused: set[str]
+    """The primitives that are meant to be stopped, although they are not disabled themselves."""
+    failed: set[str]
+    """The primitives with a failure that has not been cleaned up."""
 
 
 def overview_of(state: Status) -> Overview:
     """Return the overview for the status *state*."""
     nodes = [_node(node, state["cluster"]) for node in state["nodes"]]
     up_nodes = {node["name"] for node in nodes if node["phase"] in UP_PHASES}
-    rows = {resource["id"]: _row(resource, up_nodes, state) for resource in state["resources"]}
-    for service in state.get("services", ()):
-        if row := rows.get(service["id"]):
-            row["service"] = service
-            if row["level"] == "good" and any(job["troubled_runs"] for job in service["jobs"]):
-                row["level"] = "warning"
+    facts = _ServiceFacts(
+        up_nodes,
+        details={service["id"]: service for service in state.get("services", ())},
+        excused=set(state["not_meant_to_run"]),
+        failed={failure["resource"].partition(":")[0] for failure in state.get("failures", ())},
+    )
+    rows = {resource["id"]: _row(resource, facts, state) for resource in state["resources"]}
 
     return {
         "cluster": _cluster(state),
@@ -126,6 +142,7 @@ def _node(node: StatusNode, cluster: StatusCluster) -> NodeRow:
         "standby": node["standby"],
         "maintenance": node["maintenance"],
         "planned": node.get("why", "") == "left",
+        "actions": list_node_actions(node, may_be_running=phase in ("lost", "fencing")),
     }
 
 
@@ -148,8 +165,9 @@ def _phase(node: StatusNode, fencing: FencingSummary) -> str:
 # --- services
 
 
-def _row(resource: StatusResource, up_nodes: set[str], state: Status) -> ResourceRow:
+def _row(resource: StatusResource, facts: _ServiceFacts, state: Status) -> ResourceRow:
     """Return the row of a top-level resource."""
+    up_nodes = facts.up_nodes
     primitives = list(leaves([resource]))
     states_by_node: dict[str, list[list[str]]] = {}
     for primitive in primitives:
@@ -163,9 +181,8 @@ def _row(resource: StatusResource, up_nodes: set[str], state: Status) -> Resourc
         for candidate in primitives
         if up_nodes.intersection(candidate["nodes"]) and candidate["pending"] != "start"
     ]
-    level, note = _row_severity(
-        resource, primitives, [primitive for primitive in active if not primitive["failed"]]
-    )
+    running = [primitive for primitive in active if not primitive["failed"]]
+    level, note = _row_severity(resource, primitives, running, facts.excused)
 
     names = [*dict.fromkeys(primitive["id"].partition(":")[0] for primitive in primitives)]
     if level == "critical" and not active and not state["cluster"]["quorate"]:
@@ -174,19 +191,19 @@ def _row(resource: StatusResource, up_nodes: set[str], state: Status) -> Resourc
         level = "critical"
         note = "no instance is promoted"
 
-    is_healthy = not any(primitive["failed"] or primitive["blocked"] for primitive in primitives)
-    if level == "critical" and is_healthy and _lacks_ticket(names, state):
-        level = "idle"  # another site has its ticket
-
     health = [
         [primitive["name"], node, primitive["health"], primitive.get("health_severity", "")]
         for primitive in primitives
         for node in primitive["nodes"]
         if primitive.get("health")
     ]
-    if level == "good" and any(severity for *_, severity in health):
+    details = facts.details.get(resource["id"])
+    jobs = details["jobs"] if details else []
+    has_trouble = any(job["troubled_runs"] for job in jobs)
+    if level == "good" and (has_trouble or any(severity for *_, severity in health)):
         level = "warning"
 
+    has_failures = not facts.failed.isdisjoint(names)
     row: ResourceRow = {
         "id": resource["id"],
         "kind": resource["kind"],
@@ -197,14 +214,18 @@ def _row(resource: StatusResource, up_nodes: set[str], state: Status) -> Resourc
         "note": note,
         "managed": resource["managed"],
         "disabled": resource["disabled"],
+        "disabled_parts": _list_disabled(primitives),
+        "actions": list_service_actions(resource, primitives, jobs, has_failures=has_failures),
     }
-    return row | {"health": health} if health else row
+    if health:
+        row["health"] = health
+    if details:
+        row["service"] = details
+    return row
 
 
-def _lacks_ticket(names: list[str], state: Status) -> bool:
-    """Return whether the primitives *names* are meant to be stopped, while a ticket is missing."""
-    is_missing = any(ticket["standby"] or not ticket["granted"] for ticket in state["tickets"])
-    return is_missing and {*names} <= {*state["not_meant_to_run"]}
+def _list_disabled(primitives: Sequence[StatusPrimitive]) -> list[str]:
+    return [*dict.fromkeys(primitive["name"] for primitive in primitives if primitive["disabled"])]
 
 
 def _is_fence_device(primitive: StatusPrimitive) -> bool:
@@ -228,6 +249,7 @@ def _row_severity(
     resource: StatusResource,
     primitives: Sequence[StatusPrimitive],
     running: Sequence[StatusPrimitive],
+    excused: set[str],
 ) -> tuple[RowLevel, str]:
     """Return the severity of a row (`good` to `critical`, or `idle`), and a description."""
     if any(primitive["blocked"] for primitive in primitives):
@@ -236,8 +258,18 @@ def _row_severity(
         return "idle", "disabled" if not running else "is being stopped"
 
     is_clone = resource["kind"] in ("clone", "promotable")
-    if outage := _describe_outage(primitives, running, is_clone=is_clone):
+    expected = [
+        primitive
+        for primitive in primitives
+        if not primitive["disabled"] and (primitive["nodes"] or primitive["name"] not in excused)
+    ]
+    if outage := _describe_outage(expected, running, is_clone=is_clone):
         return "critical", outage
+
+    if disabled := _list_disabled(primitives):
+        return "idle", f"{format_names(disabled, 'resources')} {_verb(disabled)} disabled"
+    if len(expected) < len(primitives) and not (is_clone and running):
+        return "idle", "is not meant to run now"
 
     for primitive in running:
         if len(primitive["nodes"]) > 1 and not _is_fence_device(primitive):
@@ -248,10 +280,9 @@ def _row_severity(
 
 
 def _describe_outage(
-    primitives: Sequence[StatusPrimitive], running: Sequence[StatusPrimitive], *, is_clone: bool
+    enabled: Sequence[StatusPrimitive], running: Sequence[StatusPrimitive], *, is_clone: bool
 ) -> str | None:
-    """Return why the service is down, or None if it is up. A clone needs only one instance."""
-    enabled = [primitive for primitive in primitives if not primitive["disabled"]]
+    """Return why one of *enabled* is down, or None if none is. A clone needs only one instance."""
     if is_clone and running:
         return None
     if not is_clone and any(primitive["pending"] == "start" for primitive in enabled):
@@ -271,8 +302,7 @@ def _describe_outage(
         return f"state unknown{why}"
     if not running and enabled:
         return f"not running{why}"
-    if len(running) < len(enabled):
-        missing = [primitive["name"] for primitive in enabled if primitive not in running]
+    if missing := [primitive["name"] for primitive in enabled if primitive not in running]:
         return f"{format_names(missing, 'resources')} {_verb(missing)} not running{why}"
     return None
 
@@ -284,7 +314,7 @@ def _headline(state: Status, nodes: Sequence[NodeRow], rows: Sequence[ResourceRo
     level, text = _verdict(state, nodes, rows)
     details = [*_progress(nodes, rows), *_headline_details(state, nodes)]
     if idle := [row["id"] for row in rows if row["level"] == "idle"]:
-        details.append(f"{format_names(idle)} disabled")
+        details.append(f"{format_names(idle)} stopped on purpose")
     return {"level": level, "text": text, "facts": details}
 
 
@@ -307,17 +337,19 @@ def _verdict(
         return "warning", "Maintenance mode is on, so resources are not monitored"
     if not services:
         return "good", "No services yet"
-    if offline:
-        return "warning", f"All services running (unavailable: {format_names(offline, 'nodes')})"
 
-    severities = (
-        set() if _is_settling(nodes) else {problem["severity"] for problem in state["problems"]}
-    )
-    if "critical" in severities:
-        return "critical", "Services are running, but there is a critical problem"
-    if severities:
-        return "warning", "All services running, with warnings"
-    return "good", "All services running"
+    # The colour is at least that of `pcsx status --check`.
+    level = _LEVELS[0 if _is_settling(nodes) else severity_of(state)]
+    is_idle = [row["level"] == "idle" for row in services]
+    if all(is_idle):
+        return "critical" if level == "critical" else "warning", "All services are stopped"
+    if level == "critical":
+        return level, "Services are running, but there is a critical problem"
+
+    text = "All enabled services running" if any(is_idle) else "All services running"
+    if offline:
+        return "warning", f"{text} (unavailable: {format_names(offline, 'nodes')})"
+    return level, text if level == "good" else f"{text}, with warnings"
 
 
 def _is_moving(row: ResourceRow) -> bool:

@@ -9,6 +9,8 @@ from pcsx.common.readiness_model import Readiness
 from pcsx.common.status_model import ServiceDetails
 
 RowLevel = Literal["good", "warning", "critical", "idle"]
+ServiceAction = Literal["move", "start", "stop", "restart", "cleanup", "run-job", "clear-job"]
+NodeAction = Literal["standby", "unstandby", "confirm-off"]
 
 
 class ClusterRow(TypedDict):
@@ -43,6 +45,7 @@ class NodeRow(TypedDict):
     standby: bool
     maintenance: bool
     planned: bool
+    actions: list[NodeAction]
 
 
 class ResourceRow(TypedDict):
@@ -58,6 +61,8 @@ class ResourceRow(TypedDict):
     note: str
     managed: bool
     disabled: bool
+    disabled_parts: list[str]
+    actions: list[ServiceAction]
     health: NotRequired[list[list[str]]]
     """The primitive, node, text and severity of each agent's report."""
     service: NotRequired[ServiceDetails]

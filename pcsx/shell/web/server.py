@@ -22,7 +22,8 @@ from pcsx.errors import Failed, NotAuthorised, PcsxError
 from pcsx.shell.web.helper import Helper
 from pcsx.shell.web.keys import TabKeys, is_allowed_host, is_same_origin
 from pcsx.shell.web.live import LiveCluster
-from pcsx.shell.web.user_actions import IMMEDIATE_ACTIONS, commands_of, danger_of
+from pcsx.shell.web.overview_model import Overview
+from pcsx.shell.web.user_actions import IMMEDIATE_ACTIONS, commands_of, danger_of, trial_commands_of
 from pcsx.system.interpreter import python_command
 from pcsx.text.json_input import json_value
 
@@ -79,6 +80,7 @@ class PageServer:
         app.router.add_get("/then", self.then)
         app.router.add_post("/why", self.why)
         app.router.add_post("/definition", self.definition)
+        app.router.add_post("/runs", self.runs)
         app.router.add_post("/plan", self.plan)
         app.router.add_post("/do", self.act)
         return app
@@ -176,12 +178,22 @@ class PageServer:
         resource = str((await _read_json_body(request)).get("resource") or "")
         return _json_response(await asyncio.to_thread(self.helper.definition, resource))
 
+    async def runs(self, request: web.Request) -> web.Response:
+        """Respond with the output of `pcsx job history`."""
+        job = str((await _read_json_body(request)).get("resource") or "")
+        if job.startswith("-"):
+            raise Failed("invalid resource name")
+        return _json_response(await asyncio.to_thread(self.helper.ask, ["job", "history", job]))
+
     async def plan(self, request: web.Request) -> web.Response:
         """Respond with the effect of a requested action, and with the commands for it."""
         self._require_writable()
         action = await _read_json_body(request)
-        commands = self._commands(action)
-        preview = {"commands": [_format_command(command) for command in commands]}
+        commands = commands_of(action, self._overview)
+        preview = {
+            "commands": [*map(_format_command, commands)],
+            "trial_commands": [*map(_format_command, trial_commands_of(action, self._overview))],
+        }
         if danger := danger_of(action):
             text = f"The cluster would start the services of {action['node']} elsewhere."
             return _json_response({**preview, "ok": True, "text": text, "danger": danger})
@@ -189,26 +201,38 @@ class PageServer:
             return _json_response(
                 {**preview, "ok": True, "text": "This does not change the configuration."}
             )
-        words = ["--dry-run", *commands[-1]]
-        answer = await asyncio.to_thread(self.helper.ask, words, settle=True)
+
+        answer = await self._simulate(commands)
+        if action["do"] == "move" and not answer["ok"]:
+            answer["can_pin"] = await self._can_pin(action)
         return _json_response({**preview, **answer})
+
+    async def _simulate(self, commands: list[list[str]]) -> dict[str, object]:
+        return await asyncio.to_thread(self.helper.ask, ["--dry-run", *commands[-1]], settle=True)
+
+    async def _can_pin(self, move: Mapping[str, object]) -> bool:
+        """Return whether a refused *move* would work with a constraint that stays."""
+        answer = await self._simulate(commands_of({**move, "do": "pin"}, self._overview))
+        rows = answer.get("after")
+        return isinstance(rows, dict) and [*rows[move["resource"]]["on"]] == [move["node"]]
 
     async def act(self, request: web.Request) -> web.Response:
         """Run the commands of a requested action, and respond with their output."""
         self._require_writable()
         action = await _read_json_body(request)
-        commands = self._commands(action)
+        commands = commands_of(action, self._overview)
         if (danger := danger_of(action)) and action.get("sure") is not True:
             raise Failed("the action was not confirmed, so it was not carried out", danger)
         return _json_response(
             await asyncio.shield(asyncio.create_task(self._run_commands(commands)))
         )
 
-    def _commands(self, action: Mapping[str, object]) -> list[list[str]]:
+    @property
+    def _overview(self) -> Overview:
         overview = self.cluster.journal.newest
         if overview is None:
             raise Failed("the state of the cluster is not known yet")
-        return commands_of(action, overview)
+        return overview
 
     async def _run_commands(self, commands: list[list[str]]) -> dict[str, object]:
         """Run *commands* one after another until one fails; return their output and errors."""

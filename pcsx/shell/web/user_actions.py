@@ -21,17 +21,18 @@ TRIAL_LIFETIME: Final = "lifetime=PT10M"
 """Lifetime of the constraints of a move. It must be longer than the trial."""
 _CHANGE: Final = re.compile(r"\d+\.\d+")
 _RESOURCE_COMMANDS: Final = {
-    "start": ("resource", "enable"),
     "stop": ("resource", "disable"),
     "restart": ("resource", "restart"),
     "cleanup": ("resource", "cleanup"),
+    "run-job": ("job", "run"),
+    "clear-job": ("job", "clear"),
 }
 _NODE_COMMANDS: Final = {
     "standby": ("node", "standby"),
     "unstandby": ("node", "unstandby"),
 }
 _MAINTENANCE: Final = {"maintenance": "on", "unmaintenance": "off"}
-IMMEDIATE_ACTIONS: Final = ("cleanup", "confirm", "confirm-off")
+IMMEDIATE_ACTIONS: Final = ("cleanup", "run-job", "clear-job", "confirm", "confirm-off")
 """Actions that do not change the configuration, so that there is nothing to preview."""
 
 
@@ -43,7 +44,7 @@ def commands_of(action: Mapping[str, object], overview: Overview) -> list[list[s
     """
     name = str(action.get("do"))
     on_trial = action.get("trial") is True
-    if on_trial and name in (*IMMEDIATE_ACTIONS, "restart"):
+    if on_trial and name in (*IMMEDIATE_ACTIONS, "restart", "pin"):
         raise Failed(f"'{name}' takes effect immediately and cannot be rolled back automatically")
 
     if name == "move":
@@ -51,7 +52,12 @@ def commands_of(action: Mapping[str, object], overview: Overview) -> list[list[s
             _require_resource(action, overview), _require_node(action, overview), on_trial=on_trial
         )
 
-    if name in _RESOURCE_COMMANDS:
+    if name == "pin":
+        words = ["resource", "move", _require_resource(action, overview)["id"]]
+        words += [_require_node(action, overview), "--keep-constraint", "--wait"]
+    elif name == "start":
+        words = ["resource", "enable", *_list_disabled(_require_resource(action, overview))]
+    elif name in _RESOURCE_COMMANDS:
         words = [*_RESOURCE_COMMANDS[name], _require_resource(action, overview)["id"]]
     elif name in _NODE_COMMANDS:
         words = [*_NODE_COMMANDS[name], _require_node(action, overview)]
@@ -78,9 +84,23 @@ def commands_of(action: Mapping[str, object], overview: Overview) -> list[list[s
     return [_with_confirmation(words) if on_trial else words]
 
 
+def trial_commands_of(action: Mapping[str, object], overview: Overview) -> list[list[str]]:
+    """Return the commands that carry out *action* on trial; none if it cannot be tried."""
+    try:
+        return commands_of({**action, "trial": True}, overview)
+    except Failed:
+        return []
+
+
 def danger_of(action: Mapping[str, object]) -> str:
     """Return the warning that the user must accept before *action* is carried out, if any."""
     return OFF_WARNING.format(node=action["node"]) if action["do"] == "confirm-off" else ""
+
+
+def _list_disabled(row: ResourceRow) -> list[str]:
+    """Return what a start must enable. A group's members can be disabled one by one."""
+    parts = row["disabled_parts"]
+    return parts if parts and not row["disabled"] else [*dict.fromkeys((row["id"], *parts))]
 
 
 def _with_confirmation(words: list[str]) -> list[str]:
@@ -92,7 +112,7 @@ def _move_commands(row: ResourceRow, node: str, *, on_trial: bool) -> list[list[
 
     On trial, the first command ties the resource to its present node, and the second moves it. If
     the cluster undoes the second one, the first one brings the resource back. Both constraints
-    expire later.
+    expire later. With `--wait`, a move that fails is rolled back at once.
     """
     id = row["id"]
     if not on_trial:
@@ -107,7 +127,7 @@ def _move_commands(row: ResourceRow, node: str, *, on_trial: bool) -> list[list[
     move = ["resource", "move-with-constraint", id]
     return [
         [*move, current_nodes[0], TRIAL_LIFETIME],
-        _with_confirmation([*move, node, TRIAL_LIFETIME]),
+        _with_confirmation([*move, node, TRIAL_LIFETIME, "--wait"]),
     ]
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from datetime import UTC, datetime
 
 import pytest
+from lxml import etree
 
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import moves
@@ -53,6 +54,17 @@ def test_a_move_to_where_it_may_not_run_is_refused():
     never = '<rsc_location id="l" rsc="a" node="n2" score="-INFINITY"/>'
     with pytest.raises(Failed, match="'a' would not run on n2; it would run on n1"):
         check(running_on_n1(stickiness=1, constraints=never), "n2")
+
+
+def test_refused_move_names_the_service_that_it_must_run_with():
+    constraints = """<rsc_location id="l" rsc="b" node="n2" score="-INFINITY"/>
+    <rsc_colocation id="t" rsc="a" with-rsc="b" score="INFINITY"/>"""
+    partner = {"id": "b", "class": "ocf", "provider": "pacemaker", "type": "Dummy"}
+    cib = running_on_n1(stickiness=1, constraints=constraints).edited(
+        lambda tree: etree.SubElement(tree.find(".//resources"), "primitive", partner)
+    )
+    with pytest.raises(Failed, match="because it must run with b"):
+        check(cib, "n2")
 
 
 def test_a_move_that_would_not_last_is_refused_with_the_way_to_keep_it():

@@ -178,6 +178,17 @@ class Browser:
         for type in ("mouseMoved", "mousePressed", "mouseReleased"):
             await self.mouse(type, x, y)
 
+    async def press(self, label: str, within: str = "body") -> None:
+        """Wait for the button with that *label* in the element *within*, and press it."""
+        buttons = f"[...document.querySelectorAll({json.dumps(f'{within} button')})]"
+        button = f"{buttons}.find((button) => button.textContent === {json.dumps(label)})"
+        await self.until(f"(button => (button?.click(), button))({button})", seconds=60)
+
+    async def until_text(self, selector: str, text: str, *, seconds: float = 60) -> None:
+        """Wait until the first element that *selector* finds shows *text*."""
+        element = f"document.querySelector({json.dumps(selector)})"
+        await self.until(f"{element}?.innerText.includes({json.dumps(text)})", seconds=seconds)
+
     async def drag(self, selector: str, to: str) -> None:
         """Take the first element that *selector* finds to where *to* finds one."""
         x, y = await self.middle(selector)

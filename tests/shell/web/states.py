@@ -9,7 +9,6 @@ EMPTY = {
     "reserve": {"state": "unknown", "text": "", "problems": []},
     "unpromoted": [],
     "not_meant_to_run": [],
-    "tickets": [],
 }
 FAILOVER = [
     (round(at_s * 1000), EMPTY | state)

@@ -26,7 +26,13 @@ def headline(*args, **facts):
         (THREE, [service("a"), service("b")], {}, ("critical", "a and b are down")),
         (THREE, [service("web", "n1", pending="start")], {}, ("warning", "web is starting")),
         (THREE, [service(str(n)) for n in range(5)], {}, ("critical", "5 services are down")),
-        (THREE, [service("web", disabled=True)], {}, ("good", "All services running")),
+        (THREE, [service("web", disabled=True)], {}, ("warning", "All services are stopped")),
+        (
+            THREE,
+            [service("web", disabled=True), service("db", "n1")],
+            {},
+            ("good", "All enabled services running"),
+        ),
         (
             THREE,
             [
@@ -120,9 +126,10 @@ def test_stopped_services_come_first_and_name_each_reason_once():
     assert texts == ["Node n3 is in standby.", f"z is not running: {once}."]
 
 
-def test_service_that_the_whole_cluster_keeps_stopped_is_down():
+def test_service_that_the_whole_cluster_keeps_stopped_is_not_green():
     cib = small.cluster(small.primitive("web"), options="stop-all-resources=true")
-    assert overview_of(status_object(cib, None, small.NOON)[0])["headline"]["text"] == "web is down"
+    shown = overview_of(status_object(cib, None, small.NOON)[0])["headline"]
+    assert shown["level"] != "good" and shown["text"] == "All services are stopped"
 
 
 def test_database_without_a_promoted_instance_is_down():
@@ -136,7 +143,7 @@ def test_service_of_another_site_is_not_down():
     ticket = '<rsc_ticket id="t" rsc="web" ticket="site"/>'
     cib = small.cluster(small.primitive("web"), constraints=ticket)
     overview = overview_of(status_object(cib, None, small.NOON)[0])
-    assert "web disabled" in overview["headline"]["facts"]
+    assert "web stopped on purpose" in overview["headline"]["facts"]
 
 
 def test_critical_problem_is_never_under_a_calm_headline():
@@ -173,3 +180,46 @@ def test_amber_headline_says_that_there_are_warnings():
         "warning",
         "All services running, with warnings",
     )
+
+
+def group_with_disabled(member: str) -> dict:
+    """Return the row of a real group whose *member* is disabled."""
+    members = (
+        small.primitive(id, meta="target-role=Stopped" * (id == member)) for id in ("ip", "db")
+    )
+    histories = {"a": small.started("ip")} if member == "db" else {}
+    cib = small.cluster(small.group("shop", *members), histories=histories)
+    return overview_of(status_object(cib, None, small.NOON)[0])["rows"]["shop"]
+
+
+@pytest.mark.parametrize("member", ["ip", "db"])
+def test_group_with_a_disabled_member_is_neither_green_nor_down_and_can_be_started(member):
+    row = group_with_disabled(member)
+    assert (row["level"], row["note"]) == ("idle", f"{member} is disabled")
+    assert "start" in row["actions"] and row["disabled_parts"] == [member]
+
+
+@pytest.mark.parametrize(
+    ("resource", "actions"),
+    [
+        (service("web", "n1"), ["move", "stop", "restart"]),
+        (service("web", "n1", failed=True), ["move", "stop", "restart", "cleanup"]),
+        (service("web", disabled=True), ["start"]),
+        (service("web", "n1", managed=False), []),
+    ],
+)
+def test_service_offers_only_what_would_change_anything(resource, actions):
+    assert overview_of(state(THREE, [resource]))["rows"]["web"]["actions"] == actions
+
+
+@pytest.mark.parametrize(
+    ("third", "actions"),
+    [
+        (node("n3"), ["standby"]),
+        (node("n3", standby=True), ["unstandby"]),
+        (LOST, ["confirm-off"]),
+        (AWAY, []),
+    ],
+)
+def test_node_offers_only_what_would_change_anything(third, actions):
+    assert overview_of(state([*THREE[:2], third], []))["nodes"][2]["actions"] == actions

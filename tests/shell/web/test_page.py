@@ -161,6 +161,75 @@ def test_plan_marks_the_instances_that_change_their_role(tmp_path: Path, monkeyp
     shown(test, tmp_path)
 
 
+def test_open_dialog_follows_the_service_and_keeps_enter_harmless(tmp_path: Path):
+    async def test(cluster: LiveCluster, page: Browser, url: str) -> None:
+        await page.click("[data-row=web].full")
+        await page.until_text(".actions", "n1")
+        await page.run("document.querySelector('.actions button').focus()")
+
+        cluster.record_state(2000, overview_of(state(NODES, [service("web", "n1")])))
+        await page.until_text(".actions", "n2")
+        assert await page.run("document.activeElement.className") == "close"
+
+        cluster.record_loss("the daemon ended")
+        await page.until("!document.querySelector('.actions')")
+        assert page.errors == []
+
+    shown(test, tmp_path)
+
+
+def test_outdated_preview_is_calculated_again_and_names_an_outage(tmp_path: Path, monkeypatch):
+    effect = {"ok": True, "text": "first"}
+    monkeypatch.setattr(PaperHelper, "ask", lambda *_, **__: {**effect})
+
+    async def test(cluster: LiveCluster, page: Browser, url: str) -> None:
+        await page.click(".head [data-node=n2]")
+        await page.press("Move all services away")
+        await page.until_text("#plan", "first")
+        assert await page.run("document.activeElement.textContent") == "Apply"
+
+        effect["after"] = overview_of(state(NODES, [service("web")]))["rows"]
+        standby = [node("n1", standby=True), *NODES[1:]]
+        cluster.record_state(2000, overview_of(state(standby, [service("web", "n2")])))
+        await page.until_text("#plan", "This would take down web")
+        assert "Apply anyway" in await page.text("#plan")
+        assert await page.run("document.activeElement.textContent") == "Cancel"
+
+    shown(test, tmp_path)
+
+
+def test_filter_matches_each_word_and_a_whole_port(tmp_path: Path):
+    details = [{"id": "shop", "addresses": [], "ports": ["8080/tcp"], "data": [], "jobs": []}]
+    services = [service("ldap-db", "n1"), service("ldap", "n1"), service("shop", "n2")]
+
+    async def test(cluster: LiveCluster, page: Browser, url: str) -> None:
+        cluster.record_state(2000, overview_of(state(NODES, services) | {"services": details}))
+        await page.until_text("#count", "3 services")
+        for words, ids in (("ldap db", ["ldap-db"]), ("8080", ["shop"]), ("808", [])):
+            await page.run(f"filter.value = '{words}'; filter.dispatchEvent(new Event('input'))")
+            rows = "[...document.querySelectorAll('.row[data-id]:not([hidden])')]"
+            assert await page.run(f"{rows}.map((row) => row.dataset.id)") == ids
+
+    shown(test, tmp_path)
+
+
+def test_new_link_logs_in_a_tab_that_is_already_open(tmp_path: Path, monkeypatch):
+    links = []
+    new_link = TabKeys.new_link
+    monkeypatch.setattr(
+        TabKeys, "new_link", lambda keys: links.append(lambda: new_link(keys)) or new_link(keys)
+    )
+
+    async def test(cluster: LiveCluster, page: Browser, url: str) -> None:
+        await page.run("sessionStorage.clear(); location.reload()")
+        await page.until_text("#headline", "Not logged in")
+
+        await page.open(f"{url}#{links[0]()}")
+        await page.until_text("#headline", "All services running")
+
+    shown(test, tmp_path)
+
+
 COUNT = """
 (() => {
   const seen = new MutationObserver(() => {});

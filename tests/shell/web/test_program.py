@@ -247,7 +247,7 @@ def test_other_machines_get_tls_and_the_rights_of_who_typed_it():
         why = asked(browser, f"{url}why", {"node": "n2"}, key)
         assert why["ok"], why
         refused = asked(browser, f"{url}do", {"do": "standby", "node": "n2"}, key)
-        assert not refused["ok"] and "nobody is not allowed to" in refused["text"], refused
+        assert not refused["ok"] and "read-only" in refused["error"]["message"], refused
 
 
 def fingerprint(machine: Machine, url: str) -> str:

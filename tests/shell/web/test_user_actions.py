@@ -32,7 +32,7 @@ OVERVIEW = overview_of(
             {"do": "move", "resource": "web", "node": "n2", "trial": True},
             [
                 "resource move-with-constraint web n1 lifetime=PT10M",
-                "--confirmed 5m resource move-with-constraint web n2 lifetime=PT10M",
+                "--confirmed 5m resource move-with-constraint web n2 lifetime=PT10M --wait",
             ],
         ),
         ({"do": "stop", "resource": "web"}, ["resource disable web"]),

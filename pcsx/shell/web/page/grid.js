@@ -171,11 +171,16 @@ function shortName(row, part) {
   return part.length > baseName.length + 1 && /^[-_.]$/.test(part[baseName.length]) && part.startsWith(baseName) ? part.slice(baseName.length + 1) : part;
 }
 
-// Return a predicate for the rows to show. The text matches part of a name, or a whole node name.
+// Return a predicate for the rows to show. Each word matches part of a name or address, a whole port,
+// or a whole node name.
 function filter() {
-  const text = $("filter").value.trim().toLowerCase(), onlyProblems = $("wrong").checked;
-  return (row) => (!text || [row.id, ...row.parts, ...row.service?.addresses ?? []].some((name) => name.toLowerCase().includes(text)) || Object.keys(row.on).some((node) => node.toLowerCase() === text))
-    && (!onlyProblems || row.level === "critical" || row.level === "warning");
+  const words = $("filter").value.toLowerCase().split(/\s+/).filter(Boolean), onlyProblems = $("wrong").checked;
+  const matches = (row, word) => {
+    const {addresses = [], ports = []} = row.service ?? {};
+    return [row.id, ...row.parts, ...addresses].some((name) => name.toLowerCase().includes(word))
+      || [...Object.keys(row.on), ...ports, ...ports.map((port) => port.split("/")[0])].some((name) => name.toLowerCase() === word);
+  };
+  return (row) => words.every((word) => matches(row, word)) && (!onlyProblems || row.level === "critical" || row.level === "warning");
 }
 
 export function filterRows() {

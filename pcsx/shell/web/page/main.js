@@ -7,7 +7,7 @@
 import {$, clock, command, el} from "./dom.js";
 import {drawGrid, filterRows, focusCell, onDrag, phaseSigns} from "./grid.js";
 import {Refusal, ask, enter, follow, leave} from "./net.js";
-import {showCluster, showKeys, showLogin, showMissing, showNode, showService} from "./sheet.js";
+import {showCluster, showKeys, showLogin, showNode, showService, updateSheet} from "./sheet.js";
 import {drawFailures, drawTimeline, markMoment} from "./history.js";
 
 const SILENT_MS = 12000;      // the server sends a keepalive every 5 s
@@ -17,7 +17,7 @@ const SILENT_MS = 12000;      // the server sends a keepalive every 5 s
 const live = {at: 0, overview: null, incidents: [], timeline: [], lacks: [], lost: "", heard: 0, seen: 0, isCurrent: false};
 let rights = null;
 let past = null;              // {at, overview}: the moment that is shown instead of now
-let plan = null;              // {action, effect}: what a change would do
+let plan = null;              // {action, effect, basis}: what a change would do in the state `basis`
 let isDrawQueued = false;
 let linkedService = new URLSearchParams(location.search).get("service");
 
@@ -65,7 +65,7 @@ async function connect() {
       }
     }
     live.heard = 0;
-    drawHead();
+    draw();
     await new Promise((done) => setTimeout(done, 1000));
   }
 }
@@ -84,6 +84,8 @@ function draw() {
     drawFailures(live.incidents, Math.max(live.at, Date.now() - 1000), past?.asked, look);
     drawTimeline(live, {look, undo: (change) => propose({do: "undo", change}), readOnly: rights.readOnly});
     drawTime();
+    updateSheet(shown(), sheetOptions());
+    updatePlan();
     if (linkedService !== null) followLink();
   });
 }
@@ -185,10 +187,10 @@ function step(by) {
 
 // --- plans
 
-async function propose(action) {
+async function propose(action, {isUpdate = false} = {}) {
   if (rights.readOnly) return;
   if (past) await look(null);
-  plan = {action, effect: null};
+  plan = {action, effect: null, basis: basisOfPlans(), isUpdate};
   drawPlan();
   const ownPlan = plan;
   try {
@@ -199,6 +201,20 @@ async function propose(action) {
   if (plan !== ownPlan) return;
   drawPlan();
   draw();
+}
+
+// Return what a preview depends on: the configuration, and where everything is running.
+function basisOfPlans() {
+  const {nodes, rows} = live.overview;
+  return JSON.stringify([lastChange(), nodes.map((node) => node.phase), Object.values(rows).map((row) => row.on)]);
+}
+
+const lastChange = () => live.timeline.find((item) => item.kind === "change")?.id;
+
+// Calculate an outdated preview again, so that Apply never stands below one.
+function updatePlan() {
+  if (!plan?.basis || !plan.effect || plan.basis === basisOfPlans()) return;
+  propose(plan.action, {isUpdate: true});
 }
 
 function cancel() {
@@ -220,29 +236,40 @@ function drawPlan(outcome) {
   } else if (!effect) {
     element.replaceChildren(el("p", {}, "Calculating the changes …"), close("Cancel"));
   } else if (!effect.ok) {
-    element.replaceChildren(el("p", {class: "outcome critical"}, effect.error.message), el("p", {class: "dim"}, effect.error.hint ?? ""), close("Close"));
+    element.replaceChildren(el("p", {class: "outcome critical"}, effect.error.message), 
+      effect.can_pin ? el("button", {type: "button", onclick: () => propose({...plan.action, do: "pin"})}, `Keep it on ${plan.action.node} with a constraint`) : el("p", {class: "dim"}, effect.error.hint ?? ""),
+      close("Close"));
   } else {
     const steps = (effect.plan ?? []).map((planned) => el("li", {}, `${planned.do} ${planned.resource}`, planned.details ? ` (${planned.details.replace("->", "→")})` : "", planned.because ? ` ${planned.because}` : ""));
-    const canTry = !["restart", "cleanup"].includes(plan.action.do) && (effect.plan?.length || plan.action.do === "maintenance");
+    const canTry = effect.trial_commands.length && (effect.plan?.length || plan.action.do === "maintenance");
     const warnings = [...effect.warnings ?? [], ...effect.findings ?? []].map((warning) => warning.message ?? warning);
     if (plan.action.do === "maintenance") warnings.push("In maintenance mode, services are not monitored and do not fail over.");
+    const isNewOutage = (row) => row.level === "critical" && !row.power && live.overview.rows[row.id]?.level !== "critical";
+    const outages = Object.values(effect.after ?? {}).filter(isNewOutage).map((row) => row.id);
     const sure = effect.danger ? el("input", {type: "checkbox", onchange: () => { main.disabled = !sure.checked; }}) : null;
-    const main = el("button", {type: "button", class: "main", disabled: sure !== null, onclick: () => runAction({...plan.action, sure: sure?.checked})}, "Apply");
+    const main = el("button", {type: "button", class: "main", disabled: sure !== null, onclick: () => runAction({...plan.action, sure: sure?.checked})}, outages.length ? "Apply anyway" : "Apply");
     element.replaceChildren(
-      el("div", {class: "steps"}, el("h2", {}, plan.action.do === "restart" ? "These services would restart" : steps.length ? "Planned actions" : effect.text || "No service would start, stop or move"), el("ul", {}, ...steps),
+      el("div", {class: "steps"},
+        plan.isUpdate ? el("p", {class: "dim"}, "The cluster has changed, so this preview was updated.") : null,
+        outages.length ? el("p", {class: "critical outage"}, `✗ This would take down ${outages.join(", ")}.`) : null,
         ...[...new Set(warnings)].map((text) => el("p", {class: "warning"}, `! ${text}`)),
+        el("h2", {}, plan.action.do === "restart" ? "These services would restart" : steps.length ? "Planned actions" : effect.text || "No service would start, stop or move"), el("ul", {}, ...steps),
         sure ? [el("p", {class: "critical"}, effect.danger), el("label", {}, sure, ` I am sure that ${plan.action.node} is off.`)] : null),
-      el("div", {class: "commands"}, el("p", {class: "dim"}, "Equivalent command"), ...effect.commands.map(command)),
+      el("div", {class: "commands"}, el("p", {class: "dim"}, "Equivalent command"), ...effect.commands.map(command),
+        canTry ? el("details", {}, el("summary", {class: "dim"}, "On trial"), ...effect.trial_commands.map(command)) : null),
       el("div", {class: "buttons"},
         main,
         canTry ? el("button", {type: "button", title: "The change is rolled back after 5 minutes unless you keep it", onclick: () => runAction({...plan.action, trial: true})}, "Try it for 5 minutes") : null,
         close("Cancel")));
-    (sure ?? main).focus();
+
+    // Enter must apply neither an outage, nor a plan that has just replaced the one that was read.
+    (sure ?? (outages.length || plan.isUpdate ? element.querySelector(".buttons").lastChild : main)).focus();
   }
 }
 
 async function runAction(action) {
   plan.effect = {ok: true};
+  plan.basis = null;
   draw();
   drawPlan({ok: true, busy: true, text: "Applying …"});
   const ownPlan = plan;
@@ -264,21 +291,20 @@ async function confirmTrial(action) {
 
 // --- keys and buttons
 
-const sheetOptions = () => ({plan: propose, readOnly: rights.readOnly || past !== null || staleReason() !== "", isPast: past !== null});
+const sheetOptions = () => ({plan: propose, readOnly: rights.readOnly || past !== null || staleReason() !== "", isPast: past !== null, lastChange: lastChange()});
 
 // Open the service that the URL names, or the one that contains the named resource.
 function followLink() {
   const rows = Object.values(shown().rows);
   const row = rows.find((candidate) => candidate.id === linkedService) ?? rows.find((candidate) => candidate.parts.includes(linkedService));
-  if (row) showService(shown(), row, undefined, sheetOptions());
-  else showMissing(linkedService);
+  showService(shown(), row?.id ?? linkedService, undefined, sheetOptions());
   linkedService = null;
 }
 
 function openCell(cell) {
   const overview = shown(), options = sheetOptions();
-  if (cell.dataset.row) showService(overview, overview.rows[cell.dataset.row], cell.dataset.node, options);
-  else if (cell.dataset.node) showNode(overview, overview.nodes.find((node) => node.name === cell.dataset.node), options);
+  if (cell.dataset.row) showService(overview, cell.dataset.row, cell.dataset.node, options);
+  else if (cell.dataset.node) showNode(overview, cell.dataset.node, options);
 }
 
 const KEYS = {
@@ -338,6 +364,9 @@ async function logIn() {
     }
   }
 }
+
+// A new link differs from the present address only after the "#", so the browser loads nothing.
+addEventListener("hashchange", () => { if (location.hash) location.reload(); });
 
 rights = await logIn();
 if (rights) {
