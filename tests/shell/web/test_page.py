@@ -213,6 +213,22 @@ def test_filter_matches_each_word_and_a_whole_port(tmp_path: Path):
     shown(test, tmp_path)
 
 
+def test_service_that_is_already_down_makes_no_node_irreplaceable(tmp_path: Path):
+    losses = [
+        {"name": "n1", "survives": False, "down": ["web"]},
+        {"name": "n2", "survives": False, "down": ["web", "db"]},
+    ]
+    seen = state(NODES, [service("web"), service("db", "n2")])
+
+    async def test(cluster: LiveCluster, page: Browser, url: str) -> None:
+        reserve = seen["reserve"] | {"nodes": losses}
+        cluster.record_state(2000, overview_of(seen | {"reserve": reserve}))
+        await page.until_text(".head [data-node=n2]", "must not fail")
+        assert "must not fail" not in await page.text(".head [data-node=n1]")
+
+    shown(test, tmp_path)
+
+
 def test_new_link_logs_in_a_tab_that_is_already_open(tmp_path: Path, monkeypatch):
     links = []
     new_link = TabKeys.new_link

@@ -33,7 +33,7 @@ export function drawGrid(overview, effect) {
     grid.replaceChildren(el("div", {class: "row head", role: "row"}));
     grid.style.setProperty("--nodes", columns.length);
   }
-  drawHead(grid.firstChild, overview.nodes, overview.reserve);
+  drawHead(grid.firstChild, overview);
   hatchOfflineNodes(overview.nodes);
   const wanted = new Set(overview.order);
   for (const [id, known] of rows) {
@@ -89,8 +89,10 @@ function hatch(element) {
   }
 }
 
-function drawHead(head, nodes, readiness) {
-  const irreplaceable = (readiness.nodes ?? []).filter((node) => node.survives === false).map((node) => node.name);
+function drawHead(head, {nodes, reserve, rows: services}) {
+  // Readiness counts a service that is already down against every node.
+  const changesNothing = ({down = []}) => down.length > 0 && down.every((id) => services[id]?.level === "critical");
+  const irreplaceable = (reserve.nodes ?? []).filter((node) => node.survives === false && !changesNothing(node)).map((node) => node.name);
   const drawn = JSON.stringify([irreplaceable, nodes.map((node) => [node.name, node.text, node.level, node.leads])]);
   if (head.dataset.drawn === drawn) return;
   head.dataset.drawn = drawn;
