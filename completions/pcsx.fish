@@ -2,7 +2,7 @@
 function __pcsx_words
     switch "$argv"
         case ''
-            printf '%s\n' 'acl	Control who can read and change the configuration.' 'agent	List and describe agents, and validate parameters.' 'alert	Send mail, call webhooks or run scripts on events.' 'apply	Make the configuration match a file.' 'booth	Configure the booth ticket manager.' 'cib	Work on shadow configurations.' 'cluster	Set up, start and stop the cluster; add and remove nodes.' 'compat	Make pcsx available under the names of pcs, crm and Pacemaker\'s tools.' 'completion	Print the completion script for a shell.' 'config	Show, back up, load and compare the configuration.' 'configure	Edit the configuration in crm syntax.' 'constraint	Manage location, order and colocation constraints.' 'corosync	Support programs that were built for Corosync.' 'daemon	Run the cluster daemon in the foreground.' 'demo	Start a demo cluster on this machine, and watch a failover.' 'diff	Compare two versions of the configuration.' 'dr	Record the disaster recovery site.' 'drill	Test failover: move each service to each node and back.' 'galera	Operate a MariaDB Galera cluster.' 'group	Send messages to process groups.' 'hetzner	Fence nodes and move addresses on Hetzner Cloud (experimental).' 'history	Show changes, failures, fencing events and moves.' 'install-unit	Install the standalone binary and the systemd units.' 'job	Show the runs of scheduled jobs, or run one now.' 'lock	Hold a cluster-wide lock while a command runs.' 'logs	Show the logs of a resource.' 'maintenance	Put resources or nodes into maintenance mode.' 'metrics	Print or serve Prometheus metrics.' 'monitor	Show the status, updated live.' 'node	Drain nodes for maintenance; run rolling updates.' 'panic	Report a kernel panic from the crash kernel.' 'postgresql	Configure, restart and repair a PostgreSQL database.' 'property	Show and set cluster-wide options.' 'quorum	Show and configure quorum and the witness.' 'recipe	Set up your own program, a web server or a database.' 'redo	Reapply a change that was undone.' 'report	Collect logs and state in one file.' 'resource	Create, change, move and delete resources; add health checks.' 'ring	Show the connections between the nodes.' 'rule	Test rules, and show when their results change.' 'sam	Run a program and restart it when it fails.' 'shell	Open the interactive shell, with completion.' 'simulate	Show what the cluster would do.' 'status	Show problems, nodes, resources and failover readiness.' 'stonith	Configure fencing (STONITH); fence a node.' 'store	Read and write values in the cluster-wide key-value store.' 'tag	Tag sets of resources.' 'ticket	Grant and revoke tickets at this site.' 'transition	Show, draw and replay past scheduler decisions.' 'undo	Undo a configuration change.' 'vm	Show and change the definitions of virtual machines.' 'volume	Operate the mirrored data of a service.' 'web	Open the web UI.' 'why	Explain why a resource is running on a node, or why it is stopped.' 'witness	Run a witness, which provides a tie-breaking vote.'
+            printf '%s\n' 'acl	Control who can read and change the configuration.' 'agent	List and describe agents, and validate parameters.' 'alert	Send mail, call webhooks or run scripts on events.' 'app	Export, change and roll back an application.' 'apply	Make the configuration match a file.' 'booth	Configure the booth ticket manager.' 'cib	Work on shadow configurations.' 'cluster	Set up, start and stop the cluster; add and remove nodes.' 'compat	Make pcsx available under the names of pcs, crm and Pacemaker\'s tools.' 'completion	Print the completion script for a shell.' 'config	Show, back up, load and compare the configuration.' 'configure	Edit the configuration in crm syntax.' 'constraint	Manage location, order and colocation constraints.' 'corosync	Support programs that were built for Corosync.' 'daemon	Run the cluster daemon in the foreground.' 'demo	Start a demo cluster on this machine, and watch a failover.' 'diff	Compare two versions of the configuration.' 'dr	Record the disaster recovery site.' 'drill	Test failover: move each service to each node and back.' 'galera	Operate a MariaDB Galera cluster.' 'group	Send messages to process groups.' 'hetzner	Fence nodes and move addresses on Hetzner Cloud (experimental).' 'history	Show changes, failures, fencing events and moves.' 'install-unit	Install the standalone binary and the systemd units.' 'job	Show the runs of scheduled jobs, or run one now.' 'lock	Hold a cluster-wide lock while a command runs.' 'logs	Show the logs of a resource.' 'maintenance	Put resources or nodes into maintenance mode.' 'metrics	Print or serve Prometheus metrics.' 'monitor	Show the status, updated live.' 'node	Drain nodes for maintenance; run rolling updates.' 'panic	Report a kernel panic from the crash kernel.' 'postgresql	Configure, restart and repair a PostgreSQL database.' 'property	Show and set cluster-wide options.' 'quorum	Show and configure quorum and the witness.' 'recipe	Set up your own program, a web server or a database.' 'redo	Reapply a change that was undone.' 'report	Collect logs and state in one file.' 'resource	Create, change, move and delete resources; add health checks.' 'ring	Show the connections between the nodes.' 'rule	Test rules, and show when their results change.' 'sam	Run a program and restart it when it fails.' 'shell	Open the interactive shell, with completion.' 'simulate	Show what the cluster would do.' 'status	Show problems, nodes, resources and failover readiness.' 'stonith	Configure fencing (STONITH); fence a node.' 'store	Read and write values in the cluster-wide key-value store.' 'tag	Tag sets of resources.' 'ticket	Grant and revoke tickets at this site.' 'transition	Show, draw and replay past scheduler decisions.' 'undo	Undo a configuration change.' 'vm	Show and change the definitions of virtual machines.' 'volume	Operate the mirrored data of a service.' 'web	Open the web UI.' 'why	Explain why a resource is running on a node, or why it is stopped.' 'witness	Run a witness, which provides a tie-breaking vote.'
         case 'acl'
             printf '%s\n' 'can	Check whether a user can read or change the elements that match an XPath expression.' 'config	Show roles, users and groups, and whether access control is enabled.' 'disable	Disable access control.' 'enable	Enable access control.' 'group	Create and delete ACL groups.' 'permission	Add and delete the permissions of roles.' 'role	Create, delete, assign and unassign roles.' 'user	Create and delete ACL users.'
         case 'acl can'
@@ -41,6 +41,8 @@ function __pcsx_words
             printf '%s\n' 'node='
         case 'alert update'
             printf '%s\n' 'path=' 'description=' 'options' 'meta'
+        case 'app'
+            printf '%s\n' 'export	Print the TOML file that defines these services, or all of them.' 'history	List the last ten revisions of a service, each with the values that it changed.' 'rollback	Return a service to its previous revision, or to the one with this number.' 'set	Change some values of a service, and keep the others.'
         case 'booth'
             printf '%s\n' 'config	Show booth\'s configuration on this node.' 'create	Create a group with a virtual IP and the booth service.' 'delete	Delete the resources that run booth.' 'destroy	Remove booth\'s files from this node.' 'setup	Create a booth configuration and key.' 'ticket	Add and remove tickets in booth\'s configuration.'
         case 'booth create'
@@ -418,8 +420,16 @@ function __pcsx_options
             printf '%s\n' '--output-format=	The output format: text, cmd or json.' '--show-secrets	Show passwords in clear text.'
         case 'alert config'
             printf '%s\n' '--output-format=	The output format: text, cmd or json.' '--show-secrets	Show passwords in clear text.'
+        case 'app export'
+            printf '%s\n' '--show-secrets	Show passwords instead of asterisks.'
+        case 'app history'
+            printf '%s\n' '--show-secrets	Show passwords instead of asterisks.'
+        case 'app rollback'
+            printf '%s\n' '--overwrite	Replace the settings that were changed by hand.'
+        case 'app set'
+            printf '%s\n' '--overwrite	Replace the settings that were changed by hand.'
         case 'apply'
-            printf '%s\n' '--plan	Show what would be done, without changing anything.' '--prune	Delete the objects that this file has created and no longer defines.' '--owner=	Identify the file by this name instead of its path.' '--yes	Do not ask for confirmation.' '--format=	The file format: crm, xml, cmd or json.'
+            printf '%s\n' '--plan	Show what would be done, without changing anything.' '--prune	Delete the objects that this file has created and no longer defines.' '--owner=	Identify the file by this name instead of its path.' '--yes	Do not ask for confirmation.' '--format=	The file format: toml, crm, xml, cmd or json.' '--overwrite	With a TOML file, replace the settings that were changed by hand.'
         case 'booth'
             printf '%s\n' '--booth-conf=	The path to the booth configuration file.' '--booth-key=	The path to the booth key file.' '--name=	Name of the booth configuration.'
         case 'booth config'
@@ -1309,6 +1319,16 @@ function __pcsx_is
         case 'alert test'
             printf '%s\n' open
         case 'alert update'
+            printf '%s\n' open
+        case 'app'
+            printf '%s\n' closed
+        case 'app export'
+            printf '%s\n' open
+        case 'app history'
+            printf '%s\n' open
+        case 'app rollback'
+            printf '%s\n' open
+        case 'app set'
             printf '%s\n' open
         case 'apply'
             printf '%s\n' open

@@ -30,7 +30,7 @@ LAYERS = (
     ("cib", "ring", "agents", "group_wire"),
     ("pe", "client"),
     ("readiness", "corosync", "sam", "sbd", "checker"),
-    ("change",),
+    ("change", "apps"),
     ("services",),
     ("status", "review"),
     ("tools",),
@@ -55,7 +55,7 @@ IMPORTED_BY_NAME = re.compile(r"""import_module\(f?"(pcsx\.\w+)""")
 PURE = (
     "values", "errors", "text", "common", "catalog", "protocol", "replies", "group_wire", "cib",
     "ring", "agents", "pe", "readiness", "change", "services", "status", "review", "tools",
-    "daemon",
+    "daemon", "apps",
 )  # fmt: skip
 """The packages that do no I/O, apart from their parts in `WITH_IO` and `SERVICE_FILES_WITH_IO`."""
 WITH_IO = (
@@ -478,6 +478,7 @@ def test_no_decision_reads_the_name_of_a_command():
 
 NAMING_AN_AGENT = {
     "pcsx.agents.bundled": "the substitutes for Pacemaker's own agents",
+    "pcsx.apps.shapes": "active-active has always created the stock agent's virtual IPs",
     "pcsx.pe.read.bundles": "a bundle implies the same resources as in Pacemaker",
     "pcsx.agents.command_unit": "the daemon itself runs the unit of a command, without the agent",
     "pcsx.shell.commands.booth": "creates the same group as pcs",

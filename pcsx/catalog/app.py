@@ -17,4 +17,5 @@ SERVICE: Final = ServiceDescription(
             runs_command=True,
         ),
     ),
+    command_summary="Export, change and roll back an application.",
 )

@@ -18,8 +18,10 @@ from pcsx.cib.elements import RESOURCES
 from pcsx.cib.nodes import members
 from pcsx.cib.properties.attributes import permanent_attributes, property_of, with_property
 from pcsx.cib.properties.cluster_options import cluster_options
+from pcsx.cib.properties.options import REVISIONS
 from pcsx.cib.security.secrets import starred_names, with_secrets
 from pcsx.errors import Finding, NotAuthorised
+from pcsx.text.redact import HIDDEN
 from pcsx.values import parse_bool
 
 _META_PAIRS: Final = "configuration/resources//meta_attributes/nvpair"
@@ -34,12 +36,37 @@ def preserve(change: PendingChange) -> tuple[Cib, list[Finding]]:
         (_keep_members, is_live),
         (_keep_maintenance, is_live and Intent.REPLACES in change.intent),
         (_inherit_holds, is_live and change.alters_resources),
+        (_keep_revisions, Intent.REPLACES in change.intent),
+        (_drop_masked_revisions, True),
         (_keep_secrets, True),
         (_keep_check_helpers, True),
     ):
         if applies:
             change = change._replace(new=keep(change, notes))
     return change.new, notes
+
+
+def _keep_revisions(change: PendingChange, notes: list[Finding]) -> Cib:
+    """Keep a service's revisions, which a handwritten definition of its resource lacks."""
+    return with_meta_kept(change.base, change.new, lambda name, _: name == REVISIONS)[0]
+
+
+def _drop_masked_revisions(change: PendingChange, notes: list[Finding]) -> Cib:
+    """Let another cluster load a displayed configuration, whose revisions are only asterisks."""
+    path = f"{_META_PAIRS}[@name='{REVISIONS}']"
+    masked = f"{path}[@value='{HIDDEN}']"
+    if change.new.tree.find(masked) is None:
+        return change.new
+
+    owners = {owner.get("id") for owner in change.base.tree.iterfind(f"{path}/../..")}
+
+    def drop(root: Element) -> None:
+        for pair in root.findall(masked):
+            block, owner, *_ = pair.iterancestors()
+            if owner.get("id") not in owners:
+                block.remove(pair)
+
+    return change.new.edited(drop)
 
 
 def _keep_secrets(change: PendingChange, notes: list[Finding]) -> Cib:

@@ -70,6 +70,28 @@ def test_broken_version_is_rolled_back_and_a_good_one_can_be_undone(cluster: Clu
     until(lambda: fetch(cluster).get("arguments") == [], 60, "the old version")
 
 
+def test_file_takes_over_without_a_restart_and_its_revisions_follow_an_undo(cluster: Cluster):
+    def count_revisions() -> int:
+        return len(cluster.pcsx("app history shop").out.splitlines())
+
+    facts = fetch(cluster)
+    cluster.pcsx("resource meta shop pcsx-secret-revisions= pcsx-data=")  # as release 0.7.0 left it
+    cluster.anyone.put(
+        "/root/shop.toml", cluster.pcsx("app export shop").out.encode() + b'data = "none"'
+    )
+    cluster.pcsx("apply /root/shop.toml --wait")
+    assert (fetch(cluster), count_revisions()) == (facts, 2)
+
+    assert cluster.pcsx("app set shop command=/bin/false --rollback", check=False).status == 1
+    until(lambda: fetch(cluster).get("arguments") == [], 60, "the old version")
+    assert count_revisions() == 2
+
+    cluster.pcsx(f"app set shop command='{shop.PROGRAM} v2' --wait")
+    assert fetch(cluster)["arguments"] == ["v2"]
+    cluster.pcsx("app rollback shop 1 --wait")
+    assert fetch(cluster)["arguments"] == []
+
+
 def test_program_that_exits_is_explained_and_retried(cluster: Cluster):
     def is_explained(command: str) -> bool:
         text = cluster.pcsx(command).out

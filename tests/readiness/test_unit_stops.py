@@ -5,16 +5,14 @@ from __future__ import annotations
 import pytest
 
 from pcsx.readiness.machine.units import UnitNeeds
-from pcsx.shell.services.app.recipe import RECIPE
-from pcsx.shell.services.recipes.survey import NodeSurvey
 from tests.services.recipes.disk_recipes_support import machine
+from tests.services.recipes.recipes_support import describe, resolve
 
 
 def survey(settings: str):
     nodes = [machine("n1"), machine("n2", {"unit shop": settings})]
-    values = RECIPE.with_defaults({"id": "shop", "unit": "shop"})
-    gathered, findings = NodeSurvey(RECIPE, nodes).gather(values)
-    return RECIPE.render(RECIPE.template_variables({**values, **gathered})), findings
+    spec, survey = resolve("app id=shop unit=shop", *nodes)
+    return describe(spec).replace("interval=0 ", ""), survey.site.findings
 
 
 def risks(settings: str, *, is_clone=False, **limits) -> list[bool]:

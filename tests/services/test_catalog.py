@@ -14,7 +14,6 @@ from pcsx.catalog import tables as catalog
 from pcsx.catalog.model import parse_key
 from pcsx.catalog.tables import AGENTS, SERVICES
 from pcsx.services.discovery import import_from_services
-from pcsx.shell.services.recipes.catalog import RECIPES
 
 DIRECTORY = Path(catalog.DIRECTORY)
 SHELL_DIRECTORY = DIRECTORY.parent / "shell/services"
@@ -49,8 +48,8 @@ def test_pattern_for_stateful_types_contradicts_no_description():
 
 
 def test_each_agent_that_a_recipe_names_is_described():
-    templates = "\n".join(part.text for recipe in RECIPES.values() for part in recipe.all_parts)
-    used = set(re.findall(r"primitive \S+ (\w+:[\w:-]+)", templates))
+    sources = "".join(file.read_text() for file in DIRECTORY.glob("*/build*.py"))
+    used = set(re.findall(r'"(ocf:\w+:[\w-]+)"', sources)) - {"ocf:PROVIDER:TYPE"}
     assert len(used) > 15
     assert used - {agent.name for agent in AGENTS} == set()
 

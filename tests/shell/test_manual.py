@@ -19,7 +19,6 @@ from pathlib import Path
 import pytest
 
 from pcsx.shell.core.words import split_leading
-from pcsx.shell.services.recipes.catalog import RECIPES
 from tests.shell.advised_commands_support import ROOT, texts, wrong_with
 from tests.shell.demo_cluster import DemoCluster, demo
 from tests.shell.manual_support import DOCS, PAGES, commands, run_on_a_file
@@ -30,13 +29,15 @@ pytestmark = pytest.mark.gate
 __all__ = ["demo", "shell"]
 
 OPERATIONS = [{"name": name, "timeout": "30s"} for name in ("start", "stop", "promote", "demote")]
-OPERATIONS += [{"name": "monitor", "interval": "10s", "timeout": "20s"}]
+OPERATIONS += [{"name": "monitor", "interval": "10s", "timeout": "20s"}, {"name": "notify"}]
+BUILT = DOCS.parent / "tests/apps/built_by_templates.crm"
 names = pytest.mark.parametrize("page", PAGES, ids=lambda page: page.stem)
 
 
 def agents_of(commands: list[list[str]]) -> dict[str, dict]:
     """Return the agents that commands and recipes name; each takes what any of these sets."""
-    text = "\n".join([*map(" ".join, commands), *(recipe.text for recipe in RECIPES.values())])
+    built = re.sub(r"(?m)^(primitive \S+) ([\w-]+) ", r"\1 ocf:heartbeat:\2 ", BUILT.read_text())
+    text = "\n".join([*map(" ".join, commands), built])
     known = {name: {"type": "string"} for name in re.findall(r"([\w-]+)=", text)}
     found = re.findall(r"\b((?:ocf:\w+|systemd):[\w-]+)|\b(fence_\w+)", text)
     return {

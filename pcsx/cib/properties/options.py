@@ -30,6 +30,9 @@ from pcsx.values import (
     stored_duration_ms,
 )
 
+REVISIONS: Final = "pcsx-secret-revisions"
+"""The meta attribute of `apps/revisions.py`. Its name makes it a secret and a control."""
+
 
 class Kind(StrEnum):
     """The format of a value."""
@@ -505,6 +508,11 @@ META: Final = _table((
         "pcsx-data", Kind.CHOICE, "",
         "Whether local files keep a program on its node ('required'), or are dispensable ('none')",
         ("required", "none"), own=True,
+    ),
+    Option(
+        REVISIONS, Kind.STRING, "",
+        "The stored definitions of a service, which only pcsx apply, app and recipe write",
+        own=True,
     ),
     Option(
         "pcsx-compare-files", Kind.STRING, "",

@@ -60,6 +60,7 @@ _LOCAL_META_ATTRIBUTES: Final = frozenset("""
     interleave promotable promoted-max promoted-node-max master-max master-node-max
     timeout on-fail record-pending description pcsx-reserve pcsx-skip-checks pcsx-reboot-time
     pcsx-data pcsx-clients-only pcsx-compare-files pcsx-ignore-files pcsx-auto-interleave
+    pcsx-secret-revisions
 """.split())  # fmt: skip  # noqa: SIM905
 
 _LOCAL_OPTIONS: Final = frozenset("""

@@ -6,6 +6,7 @@ from typing import Final
 
 from pcsx.cib.evaluate import duration_ms_of, fill, period_ms_of, truth_of
 from pcsx.cib.properties.cluster_options import QuorumPolicy
+from pcsx.cib.properties.options import REVISIONS
 from pcsx.pe.model import (
     MultipleActive,
     Requires,
@@ -53,6 +54,7 @@ def fill_meta(work: WorkingSet, rsc: Resource) -> None:
     if rsc.parent is not None:
         for name, value in rsc.parent.meta.items():
             meta.setdefault(name, value)
+    meta.pop(REVISIONS, None)  # large, secret, and of no use to agents
     rsc.meta = meta
 
 

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import re
 import sys
 from typing import TYPE_CHECKING, Final
 
 from pcsx.change.intent import Intent
 from pcsx.change.preserve import with_meta_kept
 from pcsx.cib.editable import unseal
+from pcsx.cib.properties.options import REVISIONS
 from pcsx.errors import Failed, Finding
 from pcsx.shell.base.asking import yes
 from pcsx.shell.core import args
@@ -20,6 +22,7 @@ from pcsx.text.listing import listed
 
 if TYPE_CHECKING:
     from pcsx.shell.core.run import Run
+    from pcsx.shell.services.recipes.from_file import FileChange
 
 OPERATOR_META: Final = ("target-role", "is-managed", "maintenance")
 """Meta attributes that operators set manually. They are kept unless the file sets them."""
@@ -47,16 +50,8 @@ def apply(run: Run, words: list[str]) -> None:
 
     session = Session(run)
     before = owners.owners_in(session.workspace)
-    defined = _defined_names(run, text)
-    run.wanted.names.update(defined)
-    formats.load(session, text, way="update", format=formats.format_of(text, run.option("format")))
-
-    # What operators have set by hand stays, whatever the file says.
-    new, kept = with_meta_kept(
-        session.base, session.document(), lambda name, _: name in OPERATOR_META
-    )
-    if kept:
-        session.workspace = Workspace(unseal(new))
+    services = _read_services(run, session, words[0], text)
+    defined = services.define_all() if services else _load_definitions(run, session, text)
 
     # An element is obsolete once its last owner no longer defines it.
     after = owners.after_apply(
@@ -66,7 +61,8 @@ def apply(run: Run, words: list[str]) -> None:
     if obsolete := [name for name in obsolete if session.workspace.find(name)]:
         if not defined:
             refuse_to_empty(run)
-        _prune(run, session.workspace, obsolete)
+        parts = services.list_parts(obsolete) if services else obsolete
+        _prune(run, session.workspace, [name for name in parts if session.workspace.find(name)])
     _report_shared(run, after, defined)
 
     # Merely comparing the cluster with a copy of a file, or with a saved one, is not a change.
@@ -74,10 +70,51 @@ def apply(run: Run, words: list[str]) -> None:
     if session.changed or run.flag("prune") or run.option("owner"):
         owners.mark(session.workspace, after)
 
+    if services:
+        services.check()
     if not run.flag("dry-run") and session.changed and not _confirm(run, session):
         raise Failed("nothing was changed", "Use --yes to apply the changes without confirmation.")
-    session.commit(shown=run.findings)
-    run.mark_no_change()
+
+    if services:
+        services.commit()
+    else:
+        session.commit(shown=run.findings)
+        run.mark_no_change()
+
+
+def _read_services(run: Run, session: Session, path: str, text: str) -> FileChange | None:
+    """Return the change for a TOML file, or None for any other format."""
+    requested = run.option("format")
+    if not (requested == "toml" if requested else _is_toml(path, text)):
+        return None
+
+    from pcsx.shell.services.recipes.from_file import FileChange
+
+    # Each run dates its revision, so of two at once, the slower one must start again.
+    run.take({"idempotent": True})
+    return FileChange(run, session, text)
+
+
+def _is_toml(path: str, text: str) -> bool:
+    """No other format begins with a `[`, or with a word and a `=`."""
+    first_line = re.search(r"(?m)^[ \t]*[^#\s].*", text)
+    looks_so = first_line is not None and re.match(r"\s*(\[|\w+\s*=)", first_line[0]) is not None
+    return looks_so or path.lower().endswith(".toml")
+
+
+def _load_definitions(run: Run, session: Session, text: str) -> set[str]:
+    """Load a file in crm syntax, XML or JSON, and return the names that it defines."""
+    defined = _defined_names(run, text)
+    run.wanted.names.update(defined)
+    formats.load(session, text, way="update", format=formats.format_of(text, run.option("format")))
+
+    # What operators have set by hand stays, whatever the file says.
+    new, kept = with_meta_kept(
+        session.base, session.document(), lambda name, _: name in (*OPERATOR_META, REVISIONS)
+    )
+    if kept:
+        session.workspace = Workspace(unseal(new))
+    return defined
 
 
 def _prune(run: Run, workspace: Workspace, names: list[str]) -> None:
@@ -138,7 +175,10 @@ def _confirm(run: Run, session: Session) -> bool:
 
 command = top_level_command(
     "apply",
-    """Apply the configuration in a crm, XML or JSON file (use - for standard input).
+    """Apply the configuration in a TOML, crm, XML or JSON file (use - for standard input).
+
+    A TOML file defines services, each in a table such as `[app.shop]` with the keys of its recipe.
+    A setting that was changed by hand stays, and is an error if the file changes it too.
 
     Objects defined in the file are created or updated, and all other objects are left unchanged.
     Resources that an operator has disabled, set to unmanaged or put into maintenance keep that
@@ -150,6 +190,7 @@ command = top_level_command(
 
     \b
     Example:
+        pcsx apply shop.toml --wait
         pcsx apply web.crm --plan
         pcsx apply web.crm --prune --yes
     """,
@@ -161,6 +202,7 @@ command = top_level_command(
         "prune": "Delete the objects that this file has created and no longer defines.",
         "owner": "Identify the file by this name instead of its path.",
         "yes": "Do not ask for confirmation.",
-        "format": "The file format: crm, xml, cmd or json.",
+        "format": "The file format: toml, crm, xml, cmd or json.",
+        "overwrite": "With a TOML file, replace the settings that were changed by hand.",
     },
 )

@@ -9,12 +9,14 @@ from typing import Final
 
 import click
 
+from pcsx.apps.keys import Texts, text_of
+from pcsx.apps.spec import RecipeSpec
 from pcsx.change.intent import Intent
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 from pcsx.shell.services.recipes.catalog import RECIPES, recipe_named
-from pcsx.shell.services.recipes.template import Values
+from pcsx.shell.services.recipes.recipe import Recipe, Site
 
 _PLAN: Final = {"plan": "Show what would be done, without changing anything."}
 
@@ -69,34 +71,37 @@ def show(run: Run, words: list[str]) -> None:
     """
     recipe = recipe_named(words[0])
     if words[1:]:
-        from pcsx.shell.agents.machine_facts import local_facts
-        from pcsx.shell.services.recipes.survey import NodeSurvey
-
-        survey = NodeSurvey(recipe, [local_facts()])
-        values, _ = survey.defaults(_parse_arguments(words[1:]))
-        gathered, findings = survey.gather(values)
-        run.judge(findings)
-        text = recipe.render(recipe.template_variables({**values, **gathered}))
+        text = _preview(run, recipe, _parse_arguments(words[1:]))
         run.give({"name": recipe.name, "text": text})
         run.print(text.rstrip("\n"))
         return
-    run.give(
-        {
-            "name": recipe.name,
-            "summary": recipe.summary,
-            "values": [
-                {"name": parameter.name, "text": parameter.text, "default": parameter.default}
-                for parameter in recipe.values
-            ],
-            "text": recipe.text,
-        }
-    )
+
+    values = []
     run.print(f"{recipe.summary}.")
-    for parameter in recipe.values:
-        default = "" if parameter.default is None else f" ({parameter.default or 'optional'})"
-        run.print(f"  {parameter.name:<12} {parameter.text}{default}")
-    if recipe.text:
-        run.print(recipe.text.rstrip("\n"))
+    for key in sorted(
+        recipe.spec_type.keys_by_name().values(), key=lambda key: key.default is not None
+    ):
+        default = None if key.default is None else text_of(key.default or "")
+        values.append({"name": key.name, "text": key.text, "default": default})
+        suffix = "" if default is None else f" ({default or 'optional'})"
+        run.print(f"  {key.name:<12} {key.text}{suffix}")
+    run.give({"name": recipe.name, "summary": recipe.summary, "values": values, "text": ""})
+
+
+def _preview(run: Run, recipe: Recipe[RecipeSpec], texts: Texts) -> str:
+    """Return in crm syntax what *recipe* builds, if this machine stands in for the nodes."""
+    from pcsx.apps.configured import ResourceIndex
+    from pcsx.shell.agents.machine_facts import local_facts
+    from pcsx.shell.crm.printing import show
+    from pcsx.shell.services.recipes.survey import NodeSurvey
+
+    site = Site(ResourceIndex.from_elements([]), [local_facts()])
+    spec = NodeSurvey(recipe, site).resolve(recipe.spec_type.parse_texts(texts))
+    run.judge(site.findings)
+
+    configured = ResourceIndex.from_elements(spec.build_all())
+    configured.generate_ids()
+    return show(configured.root)
 
 
 @command.verb("app", usage="[ID] [VALUE=TEXT]...", intent=Intent.CONFIG, options=_PLAN)
@@ -119,8 +124,8 @@ def run_app(run: Run, words: list[str]) -> None:
     data=none                       the files that it writes on its node are dispensable
 
     `pcsx recipe show app` lists all values. Running the same command again has no effect. To change
-    the service, repeat the whole command with --update, which removes the values that you omit.
-    Timeouts, intervals and health check options that you have tuned are kept.
+    one value, use `pcsx app set`. Or repeat the whole command with --update, which removes the
+    values that you omit. Timeouts, intervals and health check options that you have tuned are kept.
 
     \b
     Example: as root
@@ -146,7 +151,7 @@ def run_recipe(run: Run, words: list[str]) -> None:
     Example:
         pcsx recipe run web id=shop ip=192.0.2.80
     """
-    from pcsx.shell.services.recipes.applying import RecipeRun
+    from pcsx.shell.services.recipes import from_words
 
     if run.flag("plan"):
         run.take({"dry-run": True})
@@ -155,10 +160,10 @@ def run_recipe(run: Run, words: list[str]) -> None:
     if recipe.is_declarative:
         run.take({"idempotent": True})
 
-    RecipeRun(run, recipe, given).carry_out()
+    from_words.run_recipe(run, recipe, given)
 
 
-def _parse_arguments(words: list[str]) -> Values:
+def _parse_arguments(words: list[str]) -> Texts:
     """Return the values in *words*. A first word without a name is the id."""
     if words and "=" not in words[0]:
         words = [f"id={words[0]}", *words[1:]]

@@ -89,6 +89,7 @@ not-scsi: The fence device does not use SCSI reservations.
 not-there: The disk that you want to remove is not configured for this fence device.
 no-disk: A fence device that uses SCSI reservations needs at least one disk.
 no-backup: The archive does not contain a configuration.
+manual-change: A setting of a service was changed by hand. It stays unless you add --overwrite.
 no-such-recipe: The recipe does not exist; pcsx recipe list shows all recipes.
 recipe-value: A recipe parameter is missing, unknown or invalid. pcsx recipe show NAME lists the \
 parameters.

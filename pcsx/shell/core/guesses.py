@@ -25,7 +25,7 @@ node reboot, node upgrade, node update, upgrade = node rolling --reboot -- COMMA
 token create, token new, cluster token create = cluster token
 init, bootstrap, cluster create = cluster setup NAME NODE...
 health, healthcheck, health-check, resource health, resource healthcheck = resource check --help
-run, app, deploy, job run, resource run, service add, service create = recipe app ID command=PROGRAM
+run, deploy, job run, resource run, service add, service create = recipe app ID command=PROGRAM
 resource add = resource create ID AGENT | For your own program: pcsx recipe app --help
 resource set, resource edit, resource modify, resource change = resource update ID NAME=VALUE
 resource op update, resource op set, timeout = resource update ID op start timeout=90s

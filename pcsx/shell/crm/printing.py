@@ -11,6 +11,7 @@ from typing import Final
 
 from pcsx.cib.editable import COMMENTS, Element
 from pcsx.cib.elements import REFERENCES, RESOURCES, SECTION_OF
+from pcsx.cib.ids import IdGenerator, ids_in
 from pcsx.errors import Refused
 from pcsx.shell.crm.acls import format_role, format_subject
 from pcsx.shell.crm.cluster import SECTIONS, format_node, format_options, format_topology
@@ -18,7 +19,6 @@ from pcsx.shell.crm.constraints import format_linked, format_location
 from pcsx.shell.crm.containers import format_bundle, format_container
 from pcsx.shell.crm.definition import Definition
 from pcsx.shell.crm.formatter import CrmFormatter, Inexpressible
-from pcsx.shell.crm.ids import IdGenerator, ids_in
 from pcsx.shell.crm.others import format_alert, format_raw, format_tag
 from pcsx.shell.crm.reading import read
 from pcsx.shell.crm.resources import format_primitive

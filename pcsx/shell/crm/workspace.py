@@ -13,11 +13,11 @@ from typing import Final
 from pcsx.cib.document import SECTIONS as SECTION_ORDER
 from pcsx.cib.editable import COMMENTS, Element
 from pcsx.cib.elements import COLLECTIVES, ELEMENTS, NAMED, REFERENCES, RESOURCES
+from pcsx.cib.ids import IdGenerator, ids_in
 from pcsx.cib.properties.property_sets import key_of
 from pcsx.errors import Finding, Refused
 from pcsx.shell.crm.cluster import SECTIONS
 from pcsx.shell.crm.definition import Definition, MergeMode
-from pcsx.shell.crm.ids import IdGenerator, ids_in
 from pcsx.shell.crm.lexer import at_line
 from pcsx.shell.crm.pruning import REFERRING, Pruner, SideEffect
 

@@ -22,6 +22,7 @@ from pcsx.cib.document import MAX_BYTES, Cib
 from pcsx.cib.edit.resources import set_meta, update
 from pcsx.cib.editable import Element, seal, unseal
 from pcsx.cib.elements import RESOURCES
+from pcsx.cib.ids import IdGenerator, ids_in
 from pcsx.cib.pacemaker.upgrade import read_document
 from pcsx.cib.properties.options import META
 from pcsx.cib.state.status import bare
@@ -32,7 +33,6 @@ from pcsx.shell.base.files import read_text
 from pcsx.shell.core.review_facts import pending_change
 from pcsx.shell.crm import Workspace, read, show
 from pcsx.shell.crm.definition import Definition
-from pcsx.shell.crm.ids import IdGenerator, ids_in
 from pcsx.shell.crm.lexer import LineFinding, LogicalLine, at_line
 from pcsx.shell.crm.merging import merged
 from pcsx.shell.crm.reading import plain_agent, read_definition

@@ -11,6 +11,7 @@ from pcsx.cib.document import Cib
 from pcsx.cib.edit.properties import set_properties
 from pcsx.errors import Failed, Severity
 from pcsx.services.ocf.handover import no_server
+from pcsx.services.postgresql.build import PostgresqlSpec
 from pcsx.shell.services.databases import adoption
 from pcsx.shell.services.databases.adoption import (
     DatabaseAdoption,
@@ -19,14 +20,16 @@ from pcsx.shell.services.databases.adoption import (
 )
 from pcsx.shell.services.databases.handover import AgentCaller, with_handover, without_database
 from pcsx.shell.services.databases.release import DatabaseRelease, _read_result, find_tied_resources
-from pcsx.shell.services.recipes.existing_servers import check_added_servers, find_existing_servers
+from pcsx.shell.services.postgresql.recipe import RECIPE
 from pcsx.shell.services.recipes.survey import NodeSurvey
 from pcsx.shell.sources.live import LiveSource
+from tests.services.recipes.recipes_support import begin_survey
 from tests.shell.support import Shell, shell
 
 __all__ = ["shell"]
 CALLER = AgentCaller("ocf:pcsx:postgresql", "db-server", {})
 PRIMARY = no_server() | {"role": "primary", "is_running": True, "identity": "7"}
+SPEC = PostgresqlSpec(id="db", ip=("192.0.2.9",))
 REPLICA = PRIMARY | {"role": "replica"}
 STOPPED = PRIMARY | {"is_running": False}
 EMPTY = PRIMARY | {"role": ""}
@@ -126,8 +129,7 @@ def test_virtual_ip_in_use_stays_out_of_the_change_that_can_be_undone(shell, mon
     servers = ExistingServers(MagicMock(id="db-server"), {"n1": PRIMARY}, "")
     servers.vip_holders = holders
     run = MagicMock(source=MagicMock(LiveSource), confirm_s=0)
-    values = {"id": "db", "ip": "192.0.2.9", "address_ids": "db-ip"}
-    DatabaseAdoption(run, servers, values).commit(edits)
+    DatabaseAdoption(run, servers, SPEC).commit(edits)
     assert (b'"db-ip"' in cibs[1].to_bytes()) == (not holders)
     assert {*cibs[-1].tree.xpath("//@id")} == {*read_cib(shell).tree.xpath("//@id")}
 
@@ -144,10 +146,9 @@ def test_recipe_finds_the_nodes_that_have_the_virtual_ip(monkeypatch):
     other = [ip_interface("192.0.2.1/24")]
     links = {"n1": {"lo": vip, "eth0": other}, "n2": {"eth0": vip}}
     monkeypatch.setattr(NodeSurvey, "_query_all", lambda *_: links)
-    monkeypatch.setattr(adoption, "find_servers", MagicMock())
-    survey = NodeSurvey(MagicMock(), [])
-    values = {"id": "db", "ip": "192.0.2.9"}
-    servers = find_existing_servers(MagicMock(), MagicMock(), survey, values, {})
+    servers = MagicMock()
+    monkeypatch.setattr(adoption, "find_servers", lambda *_: servers)
+    RECIPE.plan_adoption(MagicMock(), SPEC, {}, begin_survey("postgresql"))
     assert servers.vip_holders == ["n2"]
 
 
@@ -184,9 +185,7 @@ def test_two_stopped_servers_with_data_are_refused(shell: Shell):
 )
 def test_update_refuses_an_added_node_that_has_its_own_data(monkeypatch, added, forces):
     monkeypatch.setattr(adoption, "inspect_node", lambda _, node: {"n2": added}[node])
-    survey = MagicMock(node_names=["n1", "n2"])
-    values = {"id": "db", "nodes": "N1,n2"}
-    errors = check_added_servers(MagicMock(), survey, values, {}, {"N1"})
+    errors = RECIPE.check_added_nodes(SPEC, {}, ["n2"])
     assert [error.force for error in errors] == forces
 
 

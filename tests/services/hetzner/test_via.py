@@ -2,30 +2,29 @@
 
 import pytest
 
-from pcsx.catalog.hetzner import ADDRESS_AGENT
-from pcsx.cib.edit import resources
 from pcsx.errors import Refused
-from pcsx.services.hetzner.config import FENCE_AGENT
-from pcsx.shell.services.hetzner.via import VIA
-from tests.services.hetzner.cloud_support import EMPTY_CIB
+from tests.services.recipes.recipes_support import render
 
-DEVICE = resources.PrimitiveDraft("hetzner", ("stonith", "", FENCE_AGENT))
-ROUTE = resources.PrimitiveDraft("shop-route", ADDRESS_AGENT.key, {"ip": "2001:db8::1"})
-CIB = resources.create(resources.create(EMPTY_CIB, DEVICE), ROUTE)
+DEVICE = '<primitive id="hetzner" class="stonith" type="fence_pcsx_hetzner"/>'
+ROUTE = (
+    '<primitive id="shop-route" class="ocf" provider="pcsx" type="hetzner-ip">'
+    '<instance_attributes><nvpair name="ip" value="2001:db8::1"/></instance_attributes></primitive>'
+)
 
 
 def test_only_a_cluster_with_the_device_can_use_it():
-    assert VIA.is_default(CIB) and not VIA.is_default(EMPTY_CIB)
+    assert "x-route ocf:pcsx:hetzner-ip" in render("virtual-ip ip=10.0.0.9", resources=DEVICE)
+    assert "x-route" not in render("virtual-ip ip=10.0.0.9", resources="")
     with pytest.raises(Refused, match="no token"):
-        VIA.parameters("10.0.0.9", {"id": "shop"}, EMPTY_CIB)
+        render("virtual-ip ip=10.0.0.9 via=hetzner", resources="")
 
 
-def test_floating_ipv6_network_belongs_to_one_service():
-    assert VIA.parameters("2001:db8::2", {"id": "shop"}, CIB) == {"ip": "2001:db8::2"}
-    assert VIA.parameters("2001:db8:1::2", {"id": "db"}, CIB)
+@pytest.mark.parametrize("words", ["id=shop ip=2001:db8::2", "id=db ip=2001:db8:1::2"])
+def test_floating_ipv6_network_can_be_used_by_one_service(words: str):
+    assert "hetzner-ip" in render(f"redis {words}", resources=DEVICE + ROUTE)
 
+
+@pytest.mark.parametrize("words", ["ip=2001:db8::2", "ip=2001:db8:1::2 read_ip=2001:db8:1::3"])
+def test_floating_ipv6_network_is_not_shared_by_addresses_that_move_apart(words: str):
     with pytest.raises(Refused, match="one floating IPv6 network"):
-        VIA.parameters("2001:db8::2", {"id": "db"}, CIB)
-    with pytest.raises(Refused, match="one floating IPv6 network"):
-        values = {"id": "db", "ip": "2001:db8:1::2", "read_ip": "2001:db8:1::3"}
-        VIA.parameters(values["read_ip"], values, CIB)
+        render(f"redis id=db {words}", resources=DEVICE + ROUTE)

@@ -5,8 +5,14 @@ from __future__ import annotations
 import fnmatch
 import json
 
+from pcsx.apps.configured import ResourceIndex
+from pcsx.apps.spec import RecipeSpec
+from pcsx.cib.document import Cib
+from pcsx.cib.editable import unseal
 from pcsx.readiness.machine.facts import MachineFacts
+from pcsx.shell.crm.printing import show
 from pcsx.shell.services.recipes.catalog import RECIPES
+from pcsx.shell.services.recipes.recipe import Site
 from pcsx.shell.services.recipes.survey import NodeSurvey
 
 DEBIAN = {"/etc/os-release": "ID=debian"}
@@ -37,11 +43,34 @@ def machine(name: str, files: dict[str, str], *, enabled: str = "", mount: str =
     return MachineFacts(name, ask)
 
 
+def begin_survey(name: str, *nodes: MachineFacts, resources: str | None = None) -> NodeSurvey:
+    """Return a survey for a preview, or for a configuration with *resources* as XML."""
+    xml = f"<cib><configuration><resources>{resources or ''}</resources></configuration></cib>"
+    cib = Cib.from_bytes(xml.encode())
+    site = Site(ResourceIndex(unseal(cib)), nodes, None if resources is None else lambda: cib)
+    return NodeSurvey(RECIPES[name], site)
+
+
+def resolve(words: str, *nodes: MachineFacts, resources: str | None = None, **given: str):
+    """Return the specification of the service `x` in *words*, and its survey."""
+    name, *pairs = words.split()
+    texts = {"id": "x"} | dict(pair.split("=", 1) for pair in pairs) | given
+    survey = begin_survey(name, *nodes, resources=resources)
+    return survey.resolve(RECIPES[name].spec_type.parse_texts(texts)), survey
+
+
+def describe(spec: RecipeSpec) -> str:
+    """Return what *spec* builds in crm syntax, with one line for each definition and no quotes."""
+    configured = ResourceIndex.from_elements(spec.build_all())
+    configured.generate_ids()
+    return show(configured.root).replace("\\\n\t", "").replace('"', "")
+
+
+def render(words: str, *nodes: MachineFacts, resources: str | None = None, **given: str) -> str:
+    return describe(resolve(words, *nodes, resources=resources, **given)[0])
+
+
 def surveyed(words: str, *nodes: MachineFacts) -> tuple[str, list]:
     """Return the text of the recipe in *words*, and the findings about *nodes*."""
-    name, *pairs = words.split()
-    recipe = RECIPES[name]
-    survey = NodeSurvey(recipe, nodes)
-    values, findings = survey.defaults({"id": "x"} | dict(pair.split("=") for pair in pairs))
-    values = recipe.template_variables(values)
-    return recipe.render(values), [*findings, *survey.findings(values)]
+    spec, survey = resolve(words, *nodes)
+    return describe(spec), [*survey.site.findings, *survey.check_prerequisites("x", spec)]

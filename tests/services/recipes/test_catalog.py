@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from pcsx.shell.services.recipes.catalog import RECIPES
-from pcsx.shell.services.recipes.survey import NodeSurvey
-from tests.pe.small import cluster, primitive
+from tests.pe.small import primitive
+from tests.services.recipes.recipes_support import render
 
 
 def test_manual_lists_only_existing_recipes_and_marks_the_experimental_ones():
@@ -25,8 +25,5 @@ def test_manual_lists_only_existing_recipes_and_marks_the_experimental_ones():
     [("other", "", "mysql"), ("db-server", "", ""), ("db-server", "watcher", "watcher")],
 )
 def test_galera_changes_the_login_of_an_existing_database_only_if_asked(existing, given, user):
-    recipe = RECIPES["galera"]
-    values = recipe.with_defaults({"id": "db", "nodes": "a,b,c", "monitor_user": given})
-    values |= NodeSurvey(recipe, []).gather(values, cluster(primitive(existing)))[0]
-    text = recipe.render(recipe.template_variables(values))
+    text = render("galera id=db nodes=a,b,c", resources=primitive(existing), monitor_user=given)
     assert re.findall(r"(?:check_user|--reuid)=(\w+)", text) == ([user] * 2 if user else [])

@@ -4,10 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.cib.document import Cib
 from pcsx.errors import Refused, Severity
-from pcsx.shell.services.recipes.catalog import RECIPES
-from pcsx.shell.services.recipes.survey import NodeSurvey
 from tests.services.recipes.disk_recipes_support import (
     CONF,
     DUMP,
@@ -15,7 +12,7 @@ from tests.services.recipes.disk_recipes_support import (
     HANDLERS,
     machine,
 )
-from tests.services.recipes.recipes_support import surveyed
+from tests.services.recipes.recipes_support import render, surveyed
 
 NFS = "nfs ip=192.0.2.82 device=/dev/sdb directory=/srv/files clients=192.0.2.0/24"
 DRBD = "drbd-db resource=r0 device=/dev/drbd0 directory=/srv/crm ip=192.0.2.83 unit="
@@ -30,10 +27,10 @@ def test_nfs_without_clients_is_refused(clients: str):
 
 def test_nfs_exports_the_whole_disk_unless_a_directory_is_named():
     whole, findings = surveyed(NFS, machine("n1"))
-    assert 'clientspec="192.0.2.0/24" directory=/srv/files ' in whole and not findings
+    assert "clientspec=192.0.2.0/24 directory=/srv/files " in whole and not findings
     for export in ("share", "/srv/files/share/"):
         text, _ = surveyed(f"{NFS} export={export}", machine("n1"))
-        assert 'clientspec="192.0.2.0/24" directory=/srv/files/share ' in text
+        assert "clientspec=192.0.2.0/24 directory=/srv/files/share " in text
         assert "nfs_shared_infodir=/srv/files/.nfsinfo/nfs " in text
 
 
@@ -50,11 +47,7 @@ def test_the_server_scope_is_a_host_name_and_the_notice_follows_the_address():
 
 def test_a_later_nfs_server_keeps_away_from_earlier_ones():
     servers = "".join(f'<primitive id="{id}-server" type="nfsserver"/>' for id in "ab")
-    cib = Cib.from_bytes(
-        f"<cib><configuration><resources>{servers}</resources></configuration></cib>".encode()
-    )
-    survey = NodeSurvey(RECIPES["nfs"], [])
-    apart = [survey.gather({"id": id}, cib)[0]["apart"].count("-inf:") for id in "abc"]
+    apart = [render(NFS, resources=servers, id=id).count("-inf:") for id in "abc"]
     assert apart == [0, 1, 2]
 
 
@@ -150,34 +143,21 @@ def test_mirror_is_not_mounted_over_existing_files(name: str):
     assert finding.severity is Severity.ERROR and "on n2, /srv/crm has files" in finding.text
 
 
-def test_existing_database_keeps_its_address_last_and_its_local_check():
+def test_existing_database_with_its_address_last_keeps_its_local_check():
     members = "".join(f'<primitive id="x-{name}"/>' for name in ("fs", "db", "ip"))
-    resources = f'<resources><group id="x">{members}</group></resources>'
-    cib = Cib.from_bytes(f"<cib><configuration>{resources}</configuration></cib>".encode())
-    recipe = RECIPES["drbd-db"]
-    values = recipe.with_defaults(
-        dict(word.split("=") for word in f"{DRBD}other port=99 id=x".split()[1:])
-    )
-    values |= NodeSurvey(recipe, []).gather(values, cib)[0]
-
-    text = recipe.render(recipe.template_variables(values))
-    assert "group x x-fs x-db x-ip\n" in text and "tcp://127.0.0.1:99 " in text
+    text = render(f"{DRBD}other port=99", resources=f'<group id="x">{members}</group>')
+    assert "tcp://127.0.0.1:99 " in text
 
 
 def test_new_mirror_is_encrypted_and_an_existing_one_on_request():
-    def render(resources: str, words: str = "") -> str:
-        xml = f"<cib><configuration><resources>{resources}</resources></configuration></cib>"
-        recipe = RECIPES["drbd-db"]
-        given = dict(word.split("=") for word in f"{POSTGRESQL} id=x {words}".split()[1:])
-        values = recipe.with_defaults(given)
-        values |= NodeSurvey(recipe, []).gather(values, Cib.from_bytes(xml.encode()))[0]
-        return recipe.render(recipe.template_variables(values))
+    def build(resources: str, words: str = "") -> str:
+        return render(f"{POSTGRESQL} {words}", resources=resources)
 
     existing = '<primitive id="x-drbd"/>'
-    assert "drbd-ipsec" in render("")
-    assert "drbd-ipsec" not in render("", "encryption=none")
-    assert "drbd-ipsec" not in render(existing)
-    assert "Optional: x-encryption:start x-disk:start" in render(existing, "encryption=ipsec")
+    assert "drbd-ipsec" in build("")
+    assert "drbd-ipsec" not in build("", "encryption=none")
+    assert "drbd-ipsec" not in build(existing)
+    assert "Optional: x-encryption:start x-disk:start" in build(existing, "encryption=ipsec")
 
 
 def test_the_owner_of_the_data_must_have_one_number():

@@ -9,11 +9,7 @@ from pcsx.protocol import RunAgent
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.shell.agents.machine_facts import local_facts
 from pcsx.shell.agents.runs import run_without_daemon
-from pcsx.shell.crm import read
-from pcsx.shell.services.recipes.catalog import RECIPES
-from pcsx.shell.services.recipes.survey import NodeSurvey
-from tests.pe.small import cluster
-from tests.services.recipes.recipes_support import DEBIAN, machine, surveyed
+from tests.services.recipes.recipes_support import DEBIAN, machine, render, resolve, surveyed
 from tests.shell.support import Shell
 
 DATA = "/var/lib/postgresql/17/main"
@@ -124,7 +120,7 @@ def test_pgsql_gets_debian_s_layout_and_stays_on_its_nodes():
         f"pgdata={DATA} ",
         f"config={ETC}/postgresql.conf ",
         "socketdir=/var/run/postgresql ",
-        'node_list="n1 n2"',
+        "node_list=n1 n2 ",
         "pgport=5433",
         "logfile=/var/log/postgresql/",
         "clone-max=2",
@@ -207,11 +203,8 @@ def test_a_repeated_recipe_leaves_out_a_check_that_is_not_there(shell: Shell):
     ],
 )
 def test_valid_value_reaches_the_configuration_as_text(words: str, value: str):
-    name, *pairs = words.split()
-    recipe = RECIPES[name]
-    values = recipe.with_defaults({"id": "x"} | dict(pair.split("=", 1) for pair in pairs))
-    definitions = read(recipe.render(recipe.template_variables(values)))
-    stored = [inner.get("value") for each in definitions for inner in each.element.walk()]
+    elements = resolve(words)[0].build_all()
+    stored = [inner.get("value") for element in elements for inner in element.walk()]
     assert value in [text.partition(" ")[0] for text in stored]
 
 
@@ -229,7 +222,8 @@ def test_valid_value_reaches_the_configuration_as_text(words: str, value: str):
     ],
 )
 def test_value_with_syntax_is_refused(name: str, key: str, text: str):
-    assert list(RECIPES[name].check_characters(key, text))
+    with pytest.raises(Refused, match=f"{key}=.* cannot have"):
+        resolve(name, **{key: text})
 
 
 def test_default_of_a_node_with_syntax_is_refused():
@@ -262,11 +256,9 @@ def test_redis_keeps_the_stock_agent_until_the_user_switches(shell: Shell):
 
 
 @pytest.mark.parametrize(
-    ("existing", "agent"), [("other", "ocf:pcsx:virtual-ip"), ("vip", "ocf:heartbeat:IPaddr2")]
+    ("existing", "agent"), [("other", "ocf:pcsx:virtual-ip"), ("vip", "IPaddr2")]
 )
 def test_only_a_new_virtual_ip_gets_the_bundled_agent(existing, agent):
-    cib = cluster(f'<primitive id="{existing}" class="ocf" provider="heartbeat" type="IPaddr2"/>')
-    recipe = RECIPES["virtual-ip"]
-    values = recipe.with_defaults({"id": "vip", "ip": "192.0.2.9"})
-    values |= NodeSurvey(recipe, []).gather(values, cib)[0]
-    assert recipe.render(values).startswith(f"primitive vip {agent} params ip=192.0.2.9")
+    resources = f'<primitive id="{existing}" class="ocf" provider="heartbeat" type="IPaddr2"/>'
+    text = render("virtual-ip id=vip ip=192.0.2.9", resources=resources)
+    assert text.startswith(f"primitive vip {agent} params ip=192.0.2.9")

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from pcsx.errors import Refused
 from pcsx.readiness.start_checks import StartCheck
 from pcsx.services import checks as agents
 from pcsx.shell.services.recipes.catalog import RECIPES
-from pcsx.shell.services.recipes.survey import NodeSurvey
+from tests.services.recipes.recipes_support import begin_survey, render, resolve
 from tests.services.recipes.replicated_recipes_support import (
     CONFIG,
     GALERA,
@@ -26,10 +28,10 @@ def found(recipe: str, n1: dict, serving: tuple[str, ...] = (), **given: str) ->
     """Return the findings for three ready nodes, of which *n1* differs."""
     ready = GALERA if recipe == "galera" else REDIS
     nodes = [machine("n1", ready | n1), machine("n2", ready), machine("n3", ready)]
-    survey = NodeSurvey(RECIPES[recipe], nodes)
     given = {"id": "db", "nodes": "n1,n2,n3", "ip": "192.0.2.9"} | given
-    values, findings = survey.defaults(given)
-    findings += survey.findings(values | {"ip": ""}, serving)
+    spec, survey = resolve(recipe, *nodes, **given)
+    unmet = survey.check_prerequisites("db", replace(spec, ip=()), serving)
+    findings = [*survey.site.findings, *unmet]
     return "\n".join(f"{each.text} {each.hint}" for each in findings)
 
 
@@ -91,9 +93,7 @@ def test_only_new_nodes_are_checked_when_a_service_grows():
 
 @pytest.mark.parametrize("ip", ["", "192.0.2.9"])
 def test_galera_promotes_all_its_nodes_and_has_an_address_only_if_one_is_given(ip: str):
-    recipe = RECIPES["galera"]
-    values = recipe.with_defaults({"id": "db", "nodes": "a,b,c,d,e", "ip": ip, "nic": "eth1"})
-    text = recipe.render(recipe.template_variables(values))
+    text = render("galera id=db nodes=a,b,c,d,e nic=eth1", ip=ip)
     assert "promoted-max=5" in text and "location db-nodes db " in text
     assert "ordered=true" in text, "servers that join together can break each other's transfer"
     assert ("db-ip db:Promoted" in text) == ("nic=eth1" in text) == bool(ip)
@@ -107,20 +107,22 @@ def test_galera_refuses_a_node_with_the_data_of_another_cluster(uuid: str, is_re
         machine(name, GALERA | SHOP | {"/var/lib/mysql/grastate.dat": f"uuid:    {own}"})
         for name, own in (("n1", "a1-b2"), ("n2", uuid))
     ]
-    assert (
-        any(RECIPES["galera"].parts[0].conflicts({"data": "", "nodes": "n1,n2"}, nodes))
-        == is_refused
-    )
+    spec, _ = resolve("galera nodes=n1,n2")
+    assert any(RECIPES["galera"].conflicts(spec, nodes)) == is_refused
 
 
-def redis_needs(files: dict, **values: str) -> str:
-    defaults = RECIPES["redis"].with_defaults({"id": "db", "ip": "192.0.2.9"})
-    unmet_needs = RECIPES["redis"].database.needs(defaults | values, machine("n1", REDIS | files))
+SERVER = '<primitive id="db-server"/>'
+
+
+def redis_needs(files: dict, resources: str = "", **fields) -> str:
+    site = begin_survey("redis", resources=resources).site
+    spec = replace(resolve("redis id=db")[0], **fields)
+    unmet_needs = RECIPES["redis"].needs(spec, machine("n1", REDIS | files), site)
     return " ".join(unmet.text for unmet in unmet_needs)
 
 
 def test_stopped_replica_is_not_proposed_in_place_of_a_running_primary():
-    assert not redis_needs({DUMP: "x" * 200}, adopted="n2")
+    assert not redis_needs({DUMP: "x" * 200}, adopted=("n2",))
 
 
 def test_stock_agent_without_aof_needs_an_explicit_choice():
@@ -135,27 +137,25 @@ def test_stock_agent_without_aof_needs_an_explicit_choice():
     [("redis", "persistence=aof"), ("redis", "encryption=tls"), ("postgresql", "encryption=tls")],
 )
 def test_new_service_is_protected_and_existing_one_keeps_its_setting(name: str, setting: str):
-    def render(given: dict[str, str], **gathered: str) -> str:
-        recipe = RECIPES[name]
-        values = recipe.with_defaults({"id": "db", "ip": "192.0.2.9", "nodes": "a,b"} | given)
-        return recipe.render(recipe.template_variables(values | gathered)).replace('"', "")
+    def build(given: dict[str, str], resources: str = "") -> str:
+        return render(f"{name} id=db ip=192.0.2.9 nodes=a,b", resources=resources, **given)
 
     key, _, value = setting.partition("=")
-    assert setting in render({})
-    assert f"{key}=" not in render({}, is_update="true")
-    assert setting in render({key: value}, is_update="true")
-    assert f"{key}=none" in render({key: "none"})
+    assert setting in build({})
+    assert f"{key}=" not in build({}, SERVER)
+    assert setting in build({key: value}, SERVER)
+    assert f"{key}=none" in build({key: "none"})
     with pytest.raises(Refused, match=f"{key} must be {value} or none"):
-        render({key: "off"})
+        build({key: "off"})
 
 
 def test_stock_agent_gets_no_added_node_with_data():
-    assert "would overwrite" in redis_needs({DUMP: "x" * 200}, is_update="true", agent="heartbeat")
+    assert "would overwrite" in redis_needs({DUMP: "x" * 200}, SERVER, agent="heartbeat")
 
 
 def test_running_redis_without_config_command_gets_advice_to_restart():
     files = {CONFIG: f'{SETTINGS}masterauth ""\nrename-command CONFIG ""'}
-    assert "restart the server" in redis_needs(files, adopted="n1")
+    assert "restart the server" in redis_needs(files, adopted=("n1",))
 
 
 def test_existing_redis_warns_of_a_node_name_that_does_not_resolve():

@@ -17,13 +17,11 @@ from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.start_checks import StartCheck
 from pcsx.services import checks as agents
 from pcsx.services.vm.domain_xml import compact_xml, indented_xml
-from pcsx.shell.crm import read
-from pcsx.shell.services.recipes.catalog import RECIPES
-from pcsx.shell.services.recipes.survey import NodeSurvey
 from pcsx.shell.services.vm.commands.conversion import translate_parameters
 from pcsx.shell.services.vm.commands.definitions import refuse_second_resource
 from pcsx.text.redact import redacted
 from tests.rigs.libvirt import domain_xml, uuid_of
+from tests.services.recipes.recipes_support import resolve
 from tests.shell.support import Shell
 
 DISK = "<disk><source file='/shared/a'/></disk>"
@@ -61,14 +59,11 @@ def host(name="n1", files=None, *, errors=None, running="") -> MachineFacts:
 
 def survey(*nodes: MachineFacts, **given: str) -> tuple[dict[str, str], list]:
     """Return the agent and the parameters that the recipe configures, and its findings."""
-    recipe = RECIPES["vm"]
-    nodes_survey = NodeSurvey(recipe, nodes)
-    values, _ = nodes_survey.defaults({"id": "vm1", "config": "/vm1.xml"} | given)
-    gathered, findings = nodes_survey.gather(values)
-    values = recipe.template_variables(values | gathered)
-    primitive = read(recipe.render(values))[0].element
+    spec, nodes_survey = resolve("vm id=vm1 config=/vm1.xml", *nodes, **given)
+    primitive = spec.build_all()[0]
     params = {part.get("name"): part.get("value") for part in primitive.walk()}
-    return params | {"agent": primitive.get("type")}, [*findings, *nodes_survey.findings(values)]
+    findings = [*nodes_survey.site.findings, *nodes_survey.check_prerequisites("vm1", spec)]
+    return params | {"agent": primitive.get("type")}, findings
 
 
 def test_recipe_stores_the_definition_that_one_node_has():

@@ -173,7 +173,7 @@ def site(live, tmp_path, capsys, monkeypatch) -> Site:
         "pcsx.shell.agents.machine_facts.facts_of",
         lambda node: MachineFacts(node, getattr(shell, node).ask),
     )
-    monkeypatch.setattr("pcsx.shell.services.recipes.applying.check_start_readiness", lambda *_: [])
+    monkeypatch.setattr("pcsx.shell.services.recipes.change.check_start_readiness", lambda *_: [])
 
     agents = json.loads((tmp_path / "agents.json").read_text())
     operations = [{"name": name} for name in ("start", "stop", "promote", "demote", "monitor")]

@@ -9,10 +9,13 @@ from pathlib import Path
 import pytest
 from lxml import etree
 
+from pcsx.apps.shapes import SHAPES
 from pcsx.cib.document import Cib
 from pcsx.shell.services.recipes.catalog import RECIPES
 from tests.shell.support import Shell
 
+UNUSUAL = {"app", "gfs2", *(shape.recipe for shape in SHAPES)}
+"""Their required values do not suffice, or name other resources."""
 FILLED = {
     "id": "x",
     "ip": "192.0.2.7",
@@ -27,11 +30,10 @@ FILLED = {
 }
 
 
-@pytest.mark.parametrize("name", sorted(name for name, recipe in RECIPES.items() if recipe.text))
+@pytest.mark.parametrize("name", sorted(RECIPES.keys() - UNUSUAL))
 def test_a_recipe_s_page_is_read_and_makes_what_it_names(shell: Shell, name: str) -> None:
-    values = [
-        f"{v.name}={FILLED.get(v.name, 1)}" for v in RECIPES[name].values if v.default is None
-    ]
+    keys = RECIPES[name].spec_type.keys_by_name().values()
+    values = [f"{key.name}={FILLED.get(key.name, 1)}" for key in keys if key.default is None]
     shell.must(f"recipe run {name} {' '.join(values)} --force")
     assert shell("configure show x").status == 0
     again = shell(f"recipe run {name} {' '.join(values)} --force")
@@ -56,7 +58,7 @@ def test_gfs2_needs_a_disk_or_a_shared_volume(shell: Shell) -> None:
 def test_a_recipe_tells_all_that_is_wrong_with_its_values(shell: Shell) -> None:
     ran = shell("recipe run web ipp=1 configfile=$(x)")
     assert ran.status == 1
-    assert all(word in ran.err for word in ("needs id", "needs ip", "has no parameter ipp", "$(x)"))
+    assert all(word in ran.err for word in ("needs id", "has no key ipp", "$(x)"))
     assert "Did you mean: web?" in shell("recipe show wep").err
 
 

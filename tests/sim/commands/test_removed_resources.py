@@ -59,7 +59,7 @@ def test_deletion_reports_only_the_final_state_of_a_constraint(typed, ids, note)
 def test_recipe_does_not_wait_for_an_unrelated_slow_stop(typed, monkeypatch):
     monkeypatch.setattr("tests.sim.commands.removals_support.SLOW_MS", 40_000)
     monkeypatch.setattr(
-        "pcsx.shell.services.recipes.applying.check_start_readiness", lambda *args: []
+        "pcsx.shell.services.recipes.change.check_start_readiness", lambda *args: []
     )
     # The recipe waits for the readiness checks, which tell whether the virtual IP answers.
     monkeypatch.setattr(Site, "makes_forecasts", True)

@@ -11,6 +11,7 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from functools import cached_property
 from typing import Final
 
 from pcsx.cib.changes import patch
@@ -26,6 +27,7 @@ from pcsx.protocol import Cleanup, Confirm, MoveDeadline
 from pcsx.services.ocf.call import NOT_INSTALLED
 from pcsx.services.ocf.handover import ExistingServer, constraint_of, no_server, records_of
 from pcsx.services.postgresql.agent.settings import encode_settings
+from pcsx.services.virtual_ip.build_databases import DatabaseSpec
 from pcsx.shell.change.temporary import (
     POLL_INTERVAL_S,
     commit_step,
@@ -49,7 +51,6 @@ from pcsx.shell.services.databases.handover import (
     with_handover,
     without_database,
 )
-from pcsx.shell.services.recipes.template import Values
 from pcsx.shell.sources.live import LiveSource
 from pcsx.text.json_input import json_value
 from pcsx.text.listing import listed
@@ -93,18 +94,17 @@ class ExistingServers:
                 self.reports[used[0]] = report | {"role": "primary"}
 
     @property
-    def values(self) -> Values:
-        """The recipe's values that follow from the servers."""
-        if not self.primary:
-            return {}
+    def adopted(self) -> tuple[str, ...]:
+        """The nodes with the primary and its replicas."""
+        return tuple(node for node, report in self.reports.items() if report["role"])
+
+    @property
+    def settings(self) -> str:
+        """The settings that the cluster takes over from the primary."""
         settings: dict[str, str] = {}
         for report in self.reports.values():  # any replica may have to serve at the virtual IP
             settings |= {n: v for n, v in report["settings"].items() if n == "listen_addresses"}
-        return {
-            "first": self.primary,
-            "settings": encode_settings(settings | self.reports[self.primary]["settings"]),
-            "adopted": " ".join(node for node in self.reports if self.reports[node]["role"]),
-        }
+        return encode_settings(settings | self.reports[self.primary]["settings"])
 
     def _group(self, texts_of: Callable[[ExistingServer], Iterable[str]]) -> dict[str, str]:
         """Return the nodes that have reported each text."""
@@ -263,30 +263,34 @@ def describe_undone(servers: ExistingServers) -> str:
 
 
 class DatabaseAdoption:
-    """The adoption of *servers* by the recipe with these *values*."""
+    """The adoption of *servers* as the database *spec*."""
 
-    def __init__(self, run: Run, servers: ExistingServers, values: Values) -> None:
-        if not isinstance(run.source, LiveSource) or run.confirm_s:
-            raise Failed(
-                "an adoption verifies and confirms itself, so it cannot be part of another change",
-                "Run it outside of the configure level, and without --confirmed.",
-            )
+    def __init__(self, run: Run, servers: ExistingServers, spec: DatabaseSpec) -> None:
         self._run = run
         self._caller = servers.caller
         self._servers = servers
-        self._values = values
-        self._session = ProcedureSession(run, is_procedure=False)
+        self.spec = spec
         self._node = servers.primary
-        vips = values["address_ids"].split()
+        vips = [address.id for address in spec.addresses]
         # An undo stops these. So an address that clients already use joins only afterwards.
         self._later_ids = vips if servers.vip_holders else []
         self._ids = [id for id in (servers.caller.id, *vips) if id not in self._later_ids]
         self._change = ""
         self._renewed_s = 0.0
 
+    @cached_property
+    def _session(self) -> ProcedureSession:
+        return ProcedureSession(self._run, is_procedure=False)
+
     def commit(self, edits: Session) -> None:
         """Commit the recipe's *edits*, or leave the servers as they were."""
         run = self._run
+        if not isinstance(run.source, LiveSource) or run.confirm_s:
+            raise Failed(
+                "an adoption verifies and confirms itself, so it cannot be part of another change",
+                "Run it outside of the configure level, and without --confirmed.",
+            )
+
         server = self._caller.id
         review = edits.review()
         run.judge([*edits.findings, *review.findings])
@@ -294,7 +298,7 @@ class DatabaseAdoption:
         # Until the trial is confirmed, only the primary's node may run the database.
         base = review.change.base
         new = review.change.new
-        alone = with_handover(new, self._values["id"], server, self._node, has_replicas=False)
+        alone = with_handover(new, self.spec.id, server, self._node, has_replicas=False)
         alone = self._with_mode(alone, "sync")
         before = self._session.status()
         trial = alone
@@ -327,7 +331,7 @@ class DatabaseAdoption:
 
     def _with_mode(self, cib: Cib, mode: str) -> Cib:
         """Return *cib* with *mode* in place of `strict`, which blocks a primary that is alone."""
-        if self._values.get("mode") != "strict":
+        if not self.spec.is_strict:
             return cib
         return resources.update(cib, self._caller.id, instance={"mode": mode}, meta={})
 
@@ -379,7 +383,7 @@ class DatabaseAdoption:
                 if reach["state"] not in ("reached", "unprobed"):
                     return describe_silence(reach)
 
-        address = f"{self._values['host']}:{self._values['port']}"
+        address = f"{self.spec.host}:{self.spec.port}"
         check = Check(f"tcp://{address}", options=(("timeout", "2s"),))
         result = try_on_node(self._run, ConfiguredCheck("", "", check), self._node)
         if result.holds:
@@ -403,12 +407,12 @@ class DatabaseAdoption:
         hint = f"The primary is adopted. To add the replicas: pcsx constraint delete {constraint}"
         # This comes first. Otherwise a primary that is cut off before it sees the next change
         # would hand its server back, while a replica is promoted.
-        for node in self._servers.values["adopted"].split():
+        for node in self._servers.adopted:
             self._caller.require("adopt-end", node, hint)
         commit_step(
             self._run,
             lambda cib: self._with_mode(constraints.delete(cib, [constraint]), "strict"),
             force=("*",),
         )
-        place = f" at {self._values['ip']}" if self._values["ip"] else ""
+        place = f" at {self.spec.first_ip}" if self.spec.first_ip else ""
         self._session.report(f"The primary on {self._node} is serving{place}.")

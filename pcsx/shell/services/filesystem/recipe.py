@@ -2,40 +2,27 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator
 from typing import Final
 
-from pcsx.shell.services.filesystem.parts import FileSystemMount
-from pcsx.shell.services.recipes.recipe import Recipe
-from pcsx.shell.services.recipes.template import Values, service_values
-
-_VALUES: Final = """device: the block device
-    directory: the mount point
-    fstype=xfs: the file system type"""
-
-_TEXT: Final = """
-primitive $id ocf:heartbeat:Filesystem params device=$device directory=$directory fstype=$fstype \\
-  op start timeout=60s op stop timeout=60s op monitor interval=20s timeout=40s
-"""
+from pcsx.readiness.machine import needs
+from pcsx.readiness.machine.facts import MachineFacts
+from pcsx.readiness.machine.needs import Unmet
+from pcsx.services.filesystem.build import FileSystemSpec
+from pcsx.shell.services.recipes.recipe import Recipe, Site
 
 
-class _SingleMount(FileSystemMount):
-    """The service's only resource, which therefore has its id."""
+class _FileSystemRecipe(Recipe[FileSystemSpec]):
+    def needs(self, spec: FileSystemSpec, node: MachineFacts, site: Site) -> Iterable[Unmet]:
+        return needs.file_system(node, spec.device_path, spec.directory, spec.fstype)
 
-    text = _TEXT
-
-
-def _advice(values: Values) -> str:
-    return (
-        f"To see which node has {values['directory']} mounted, run pcsx status. To run a service "
-        f"on that node: pcsx resource group add GROUP {values['id']} SERVICE"
-    )
+    def advise(self, spec: FileSystemSpec) -> Iterator[str]:
+        yield (
+            f"To see which node has {spec.directory} mounted, run pcsx status. To run a service "
+            f"on that node: pcsx resource group add GROUP {spec.id} SERVICE"
+        )
 
 
-RECIPE: Final = Recipe(
-    "filesystem",
-    "A file system that is mounted on one node at a time",
-    service_values(_VALUES),
-    parts=(_SingleMount(),),
-    advice=_advice,
-    is_experimental=True,
+RECIPE: Final = _FileSystemRecipe(
+    FileSystemSpec, "A file system that is mounted on one node at a time", is_experimental=True
 )

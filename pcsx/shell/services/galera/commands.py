@@ -5,10 +5,15 @@ from __future__ import annotations
 import time
 from typing import Final
 
+from pcsx.apps.configured import ResourceIndex
+from pcsx.apps.elements import confine_to_nodes
+from pcsx.apps.merge import ManualChanges, ThreeWayMerge
 from pcsx.catalog.galera import SERVER_AGENT
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import moves, read, resources, tree
+from pcsx.cib.editable import Element
 from pcsx.errors import Failed, TimedOut
+from pcsx.services.galera.build import build_tls, build_tls_order
 from pcsx.services.galera.config import OPTIONAL, REQUIRED
 from pcsx.shell.change.temporary import temporary_change
 from pcsx.shell.core.run import Run
@@ -16,9 +21,7 @@ from pcsx.shell.core.words import CommandGroup
 from pcsx.shell.editing.session import Session
 from pcsx.shell.nodes.readiness import check_start_readiness
 from pcsx.shell.output.running import nodes_of, promoted_on
-from pcsx.shell.services.galera.parts import TLS_ORDER, TLS_RESOURCES, create_key
-from pcsx.shell.services.recipes.recipe import confine_to_nodes
-from pcsx.shell.services.recipes.template import filled
+from pcsx.shell.services.galera.recipe import create_key
 from pcsx.text.listing import listed
 
 _LIMIT_S: Final = 3600
@@ -125,19 +128,17 @@ class _TlsSwitch:
             raise Failed(f"{self._id} has only one server, so its restart would be an outage")
 
     def _add_certificate(self) -> None:
-        values = {
-            "id": self._id,
-            "private_key": create_key(),
-            "user": self._params.get("user") or "mysql",
-            "stage": OPTIONAL,
-        }
-        clone = f"{self._id}-tls"
-        lines = [*filled(TLS_RESOURCES, values), confine_to_nodes(clone, self._nodes)]
-
-        session = Session(self._run)
-        session.load("update", "\n".join(lines))
-        self._run.judge(check_start_readiness(session.document(), [self._certificate, clone]))
+        clone = build_tls(self._id, create_key(), self._params.get("user") or "mysql", OPTIONAL)
+        session = self._begin_with(clone, confine_to_nodes(clone.id, self._nodes))
+        self._run.judge(check_start_readiness(session.document(), [self._certificate, clone.id]))
         session.commit(waits=False)
+
+    def _begin_with(self, *elements: Element) -> Session:
+        session = Session(self._run)
+        configured = ResourceIndex(session.workspace.root)
+        ThreeWayMerge(configured, (), ManualChanges.OVERWRITE).apply(elements)
+        configured.generate_ids()
+        return session
 
     def _add_order(self) -> None:
         """Have the servers start after their key. Added earlier, this would restart all of them."""
@@ -150,8 +151,7 @@ class _TlsSwitch:
             text = f"{self._certificate} has not started on {listed(lacking)}"
             raise Failed(text, f"pcsx why {self._certificate}")
 
-        session = Session(run)
-        session.load("update", "\n".join(filled(TLS_ORDER, {"id": self._id})))
+        session = self._begin_with(build_tls_order(self._id))
         if session.changed:
             session.commit(waits=False)
 

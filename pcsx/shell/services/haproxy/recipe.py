@@ -6,26 +6,17 @@ import re
 from collections.abc import Iterator
 from typing import Final
 
+from pcsx.apps.keys import Texts
 from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
+from pcsx.services.haproxy.build import HaproxySpec
 from pcsx.services.haproxy.readiness import CONFIG, HAPROXY
-from pcsx.shell.services.recipes.common_parts import GroupPart, UnitServer
-from pcsx.shell.services.recipes.part import CheckPart
-from pcsx.shell.services.recipes.recipe import Recipe
-from pcsx.shell.services.recipes.template import URL, Values, service_values
-from pcsx.shell.services.virtual_ip.parts import (
-    ADDRESS_VALUES,
-    VirtualAddress,
-)
+from pcsx.shell.services.recipes.recipe import Site
+from pcsx.shell.services.virtual_ip.recipe import AddressRecipe
 
 _FRONTEND_SECTIONS: Final = ("frontend", "listen")
 _SECTIONS: Final = (*_FRONTEND_SECTIONS, "backend", "defaults", "global", "peers")
-
-_VALUES: Final = f"""ip: the virtual IPs, separated by commas
-    port=: the port to check; defaults to the first in haproxy.cfg. An empty value disables checks
-    uri=: the path to check; defaults to monitor-uri. With no path, only the connection is tested
-    {ADDRESS_VALUES}"""
 
 
 def _frontend_sections(node: MachineFacts) -> list[list[list[str]]]:
@@ -58,59 +49,46 @@ def _frontends(node: MachineFacts, ip: str) -> Iterator[tuple[str, str]]:
                     yield port, uri if is_usable and is_plain else ""
 
 
-class _FrontendCheck(CheckPart):
-    """A check of the first frontend at the virtual IP, with its monitor-uri if it has one."""
+def _check_haproxy(spec: HaproxySpec, node: MachineFacts) -> Iterator[Unmet]:
+    if not node.program("haproxy"):
+        yield Unmet("HAProxy is not installed", needs.install(node, "haproxy"))
+        return
+    yield from needs.not_running(node, "haproxy")
 
-    meta = '?port  meta pcsx-check-1="$scheme://$check_host:$port$uri interval=2s timeout=3s"'
-    patterns = {"uri": f"/{URL}"}
+    output = node.query("haproxy")
+    if alert := HAPROXY.first_error(output.err if output.status else ""):
+        yield Unmet(f"HAProxy rejected its configuration: {alert}")
+    elif not any(_frontends(node, spec.first_ip)):
+        # Another file or a variable may bind the address, so that is only a warning.
+        may_bind_elsewhere = node.settings(CONFIG, "bind") or node.paths("/etc/haproxy/conf.d/*")
+        text = f"{CONFIG} has no frontend that binds to {spec.first_ip or 'all addresses'}"
+        yield Unmet(text, is_risk=bool(may_bind_elsewhere))
 
-    def defaults(self, values: Values, node: MachineFacts) -> Values:
+
+class _HaproxyRecipe(AddressRecipe[HaproxySpec]):
+    def detect(self, spec: HaproxySpec, node: MachineFacts) -> Texts:
+        """Return the first frontend at the virtual IP, preferably one with a monitor-uri."""
         frontends = [
             (port, uri)
-            for port, uri in _frontends(node, values["ip"])
-            if values["port"] in ("", port)
+            for port, uri in _frontends(node, spec.first_ip)
+            if not spec.port or port == str(spec.port)
         ]
         with_uri = [(port, uri) for port, uri in frontends if uri]
         port, uri = (with_uri or frontends or [("", "")])[0]
         return {"port": port, "uri": uri}
 
-    def derive(self, values: Values) -> Values:
-        return {"scheme": "http" if values["uri"] else "tcp"}
+    def needs(self, spec: HaproxySpec, node: MachineFacts, site: Site) -> Iterator[Unmet]:
+        yield from _check_haproxy(spec, node)
+        yield from super().needs(spec, node, site)
+
+    def advise(self, spec: HaproxySpec) -> Iterator[str]:
+        port = f":{spec.port}" if spec.port else ""
+        yield (
+            f"HAProxy is listening on {spec.host or 'ADDRESS'}{port}. To see which node is active, "
+            f"run pcsx status. After you change {CONFIG} on all nodes, run this on the active "
+            "node: systemctl reload haproxy"
+        )
+        yield from super().advise(spec)
 
 
-class _Haproxy(UnitServer):
-    def needs(self, values: Values, node: MachineFacts) -> Iterator[Unmet]:
-        if not node.program("haproxy"):
-            yield Unmet("HAProxy is not installed", needs.install(node, "haproxy"))
-            return
-        yield from super().needs(values, node)
-
-        output = node.query("haproxy")
-        if alert := HAPROXY.first_error(output.err if output.status else ""):
-            yield Unmet(f"HAProxy rejected its configuration: {alert}")
-        elif not any(_frontends(node, values["ip"])):
-            # Another file or a variable may bind the address, so that is only a warning.
-            may_bind_elsewhere = bool(
-                node.settings(CONFIG, "bind") or node.paths("/etc/haproxy/conf.d/*")
-            )
-            yield Unmet(
-                f"{CONFIG} has no frontend that binds to {values['ip'] or 'all addresses'}",
-                is_risk=may_bind_elsewhere,
-            )
-
-
-def _advice(values: Values) -> str:
-    address = f"{values['client_host']}:{values['port']}" if values["port"] else values["client_ip"]
-    return (
-        f"HAProxy is listening on {address}. To see which node is active, run pcsx status. After "
-        f"you change {CONFIG} on all nodes, run this on the active node: systemctl reload haproxy"
-    )
-
-
-RECIPE: Final = Recipe(
-    "haproxy",
-    "The HAProxy load balancer behind a virtual IP",
-    service_values(_VALUES),
-    parts=(GroupPart(VirtualAddress(), _Haproxy("haproxy", _FrontendCheck())),),
-    advice=_advice,
-)
+RECIPE: Final = _HaproxyRecipe(HaproxySpec, "The HAProxy load balancer behind a virtual IP")

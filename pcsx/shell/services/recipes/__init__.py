@@ -1,7 +1,6 @@
-"""Recipes: the configuration of common services in crm syntax, generated from a few parameters.
+"""Recipes: what the shell adds to a service's specification (`pcsx/apps/`).
 
-A `Recipe` is composed of parts (`part.py`), each with a piece of the text (`template.py`).
-`catalog.py` collects the recipes, and `applying.py` has the steps of `pcsx recipe`. Before the
-change, `survey.py` checks the parts' prerequisites on the nodes. Afterwards, `coming_up.py` waits
-for the service.
+A `Recipe` asks the nodes for defaults and prerequisites (`survey.py`), and `catalog.py` collects
+the recipes. `change.py` puts any number of services into one commit, for `pcsx recipe`, for
+`pcsx app` and for a file (`from_file.py`). Afterwards, `coming_up.py` waits for the services.
 """

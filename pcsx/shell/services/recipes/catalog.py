@@ -2,45 +2,26 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from typing import Final
 
+from pcsx.apps.configured import ResourceIndex
+from pcsx.apps.revisions import read_history
+from pcsx.apps.shapes import SHAPES
+from pcsx.apps.spec import RecipeSpec, ServiceSpec
+from pcsx.apps.stored import StoredService, find_service
 from pcsx.errors import Finding, Refused
 from pcsx.services.discovery import import_from_services
-from pcsx.shell.crm import shapes
-from pcsx.shell.services.recipes.part import RecipePart
 from pcsx.shell.services.recipes.recipe import Recipe
-from pcsx.shell.services.recipes.template import Values, parse_values
 
-
-class _Placement(RecipePart):
-    """The constraints of a redundancy model."""
-
-    def __init__(self, shape: shapes.RedundancyShape) -> None:
-        self._shape = shape
-
-    def lines(self, values: Values) -> Iterable[str]:
-        return self._shape.lines(values)
-
-
-_SERVICES: Final[list[Recipe]] = [
-    module.RECIPE for module in import_from_services("recipe", "pcsx.shell.services")
+_RECIPES: Final[list[Recipe[RecipeSpec]]] = [
+    *(module.RECIPE for module in import_from_services("recipe", "pcsx.shell.services")),
+    *(Recipe[RecipeSpec](spec_type, summary) for spec_type, summary in SHAPES.items()),
 ]
-_SHAPES: Final = [
-    Recipe(
-        shape.name,
-        shape.summary,
-        tuple(parse_values(shape.values)),
-        parts=(_Placement(shape),),
-        is_shape=True,
-    )
-    for shape in shapes.SHAPES
-]
-RECIPES: Final = {recipe.name: recipe for recipe in (*_SERVICES, *_SHAPES)}
+RECIPES: Final = {recipe.name: recipe for recipe in _RECIPES}
 """All recipes, by name."""
 
 
-def recipe_named(name: str) -> Recipe:
+def recipe_named(name: str) -> Recipe[RecipeSpec]:
     """Return the recipe *name*; raises `Refused` if it does not exist."""
     if name not in RECIPES:
         similar = [
@@ -51,3 +32,17 @@ def recipe_named(name: str) -> Recipe:
         )
         raise Refused([Finding.no_such("no-such-recipe", "recipe", name, RECIPES, hint)])
     return RECIPES[name]
+
+
+def find_by_id(
+    id: str, configured: ResourceIndex
+) -> tuple[Recipe[RecipeSpec], StoredService] | None:
+    """Return the service *id* with its recipe, if it has revisions or can be imported."""
+    history = read_history(configured, id)
+    for recipe in [recipe_named(history.recipe)] if history else _RECIPES:
+        spec_type = recipe.spec_type
+        if issubclass(spec_type, ServiceSpec) and (
+            service := find_service(spec_type, id, configured)
+        ):
+            return recipe, service
+    return None

@@ -1,4 +1,4 @@
-"""Wait until the service that `pcsx recipe` has created is up, and print the progress.
+"""Wait until the services of a recipe or a file are up, and print the progress.
 
 A service is up when its resources are running, its clones are promoted, and its health checks pass.
 """
@@ -24,10 +24,9 @@ from pcsx.shell.core.run import Run
 from pcsx.shell.nodes.checks import try_checks
 from pcsx.shell.output.running import read_now
 from pcsx.shell.procedures.clients import find_moving_address, find_unreached
+from pcsx.shell.services.recipes.recipe import Replicas
 from pcsx.shell.sources.live import LiveSource, fail_counts
 from pcsx.status.agent_health import agent_health_of
-
-Replicas = dict[str, list[ReplicaState]]
 
 POLL_INTERVAL_S: Final = 0.5
 STALL_TIMEOUT_S: Final = 120.0
@@ -207,7 +206,7 @@ class ComingUp:
 
 
 def _list_replicas(nodes: Iterable[DaemonNode]) -> Replicas:
-    replicas: Replicas = {}
+    replicas: dict[str, list[ReplicaState]] = {}
     for node in nodes:
         for id, fields in node.get("health_fields", {}).items():
             replicas.setdefault(id, []).append(fields.get("replica", {}))

@@ -1,139 +1,90 @@
-"""A recipe: the parts of a service, from which `pcsx recipe NAME` generates its configuration."""
+"""The base class of recipes, and the view of the cluster that they get."""
 
 from __future__ import annotations
 
-import re
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Generic, TypeVar
 
-from pcsx.common.lean import dataclass
-from pcsx.errors import Finding, Refused, did_you_mean
-from pcsx.shell.services.recipes.part import AddressPart, DatabasePart, RecipePart
-from pcsx.shell.services.recipes.template import SAFE_CHARACTERS, Value, Values, nodes_in
+from pcsx.apps.configured import ResourceIndex
+from pcsx.apps.keys import Texts
+from pcsx.apps.spec import RecipeSpec
+from pcsx.cib.document import Cib
+from pcsx.common.health import ReplicaState
+from pcsx.errors import Finding
+from pcsx.readiness.machine.facts import MachineFacts
+from pcsx.readiness.machine.needs import Unmet
+
+SpecT = TypeVar("SpecT", bound=RecipeSpec)
+Replicas = Mapping[str, Sequence[ReplicaState]]
+"""What the instances of each primitive report."""
 
 
-@dataclass(frozen=True, slots=True)
-class Recipe:
-    """A recipe. A service's `recipe.py` defines one as `RECIPE`."""
+@dataclass
+class Site:
+    """The configuration before a service is merged into it, and the *nodes* that may run it."""
 
-    name: str
+    configured: ResourceIndex
+    nodes: Sequence[MachineFacts]
+    read_cib: Callable[[], Cib] | None = None
+    """None for a preview, which has no cluster."""
+    previous: RecipeSpec | None = None
+    """What the service has now, unless it is new or to be overwritten."""
+    findings: list[Finding] = field(default_factory=list)
+
+    @property
+    def cib(self) -> Cib | None:
+        """The whole configuration. `configured` is much faster."""
+        return self.read_cib() if self.read_cib else None
+
+    def choose_protection(self, id: str, name: str, default: str) -> str:
+        """Return *default* for a new resource *id*. Any other keeps its parameter *name*."""
+        return self.configured.params(id).get(name, "") if self.configured.has(id) else default
+
+
+@dataclass(frozen=True)
+class Recipe(Generic[SpecT]):
+    """A service's `recipe.py` defines one as `RECIPE`. Its methods are called in this order."""
+
+    spec_type: type[SpecT]
     summary: str
-    values: tuple[Value, ...]
-    parts: tuple[RecipePart, ...]
-    advice: Callable[[Values], str] | None = None
-    """Returns how to use the new service."""
-    shows_template: bool = True
-    """Whether `recipe show` prints the template, which is useless if most of it is derived."""
-    is_declarative: bool = False
-    """Whether it may always run again, and an update removes what the values no longer call for."""
-    may_keep_local_data: bool = False
-    """Whether it runs a program that pcsx does not know, whose data might not follow it."""
     is_experimental: bool = False
     """Whether it has yet to pass a trial with the real software, clients and faults."""
-    is_shape: bool = False
-    """Whether it is a redundancy model that only places existing services; no node is checked."""
+    is_declarative: bool = False
+    """Whether `pcsx recipe` may always run it again, and then removes the values that it omits."""
+    may_keep_local_data: bool = False
+    """Whether it runs a program that pcsx does not know, whose data might not follow it."""
+    properties: Mapping[str, str] = field(default_factory=dict)
+    """The cluster options that it needs."""
 
     @property
-    def all_parts(self) -> list[RecipePart]:
-        """The parts and those that they contain, in the order of their errors."""
-        return sorted(self._flatten(), key=lambda part: isinstance(part, AddressPart))
+    def name(self) -> str:
+        return self.spec_type.recipe
 
-    @property
-    def addresses(self) -> list[AddressPart]:
-        """The parts through which clients find the service."""
-        return [part for part in self._flatten() if isinstance(part, AddressPart)]
+    def detect(self, spec: SpecT, node: MachineFacts) -> Texts:
+        """Return the defaults that suit one node, for the keys that the user may have omitted."""
+        return {}
 
-    @property
-    def database(self) -> DatabasePart | None:
-        """The part that can adopt running servers, if there is one."""
-        return next((part for part in self.all_parts if isinstance(part, DatabasePart)), None)
+    def resolve(self, spec: SpecT, site: Site) -> SpecT:
+        """Return *spec* with all that is still to be chosen; raise `Refused` or add findings."""
+        return spec
 
-    @property
-    def text(self) -> str:
-        """The template for `recipe show`; empty if it has none."""
-        texts = [part.text.strip("\n") for part in self._flatten() if part.text]
-        return "\n".join(["", *texts, ""]) if texts and self.shows_template else ""
+    def needs(self, spec: SpecT, node: MachineFacts, site: Site) -> Iterable[Unmet]:
+        """Return the prerequisites that one node lacks."""
+        return ()
 
-    def with_defaults(self, given: Values) -> dict[str, str]:
-        """Return *given* with the static defaults added; raises `Refused` with all errors."""
-        if errors := list(self._check_values(given)):
-            raise Refused(errors)
+    def must_match(self, spec: SpecT, node: MachineFacts) -> Texts:
+        """Return the facts of one node that must be equal on all nodes, by their description."""
+        return {}
 
-        values = {value.name: value.default or "" for value in self.values} | dict(given)
-        for address in self.addresses:
-            values |= address.split_values(values)
-        return values
+    def conflicts(self, spec: SpecT, nodes: Sequence[MachineFacts]) -> Iterable[str]:
+        """Return the errors that only a comparison of the nodes shows."""
+        return ()
 
-    def template_variables(self, values: Values) -> dict[str, str]:
-        """Return *values* with the variables that the parts derive; raises `Refused`.
+    def awaited(self, spec: SpecT, replicas: Replicas) -> Iterable[str]:
+        """Return what `--wait` still waits for, once the resources are running."""
+        return ()
 
-        `node_count` and `node_list` (space-separated) come from `nodes`. `host` is `ip` as in a
-        URL.
-        """
-        nodes = nodes_in(values)
-        ip = values.get("ip", "")
-        variables = dict(values) | {
-            "node_count": str(len(nodes) or ""),
-            "node_list": " ".join(nodes),
-            "host": f"[{ip}]" if ":" in ip else ip,
-        }
-
-        for part in self.all_parts:
-            variables |= part.derive(variables)
-        return variables
-
-    def render(self, values: Values) -> str:
-        """Render the text with the `template_variables`, and restrict all resources to `nodes`."""
-        lines = [line for part in self._flatten() for line in part.lines(values)]
-        if nodes_in(values) and not self.is_shape:
-            lines += [confine_to_nodes(id, nodes_in(values)) for id in _outermost(lines)]
-        return "".join(f"{line}\n" for line in lines)
-
-    def check_characters(self, name: str, text: str) -> Iterator[Finding]:
-        """Yield an error if the value *text* has characters that crm or a shell would interpret."""
-        patterns = [part.patterns[name] for part in self.all_parts if name in part.patterns]
-        if not any(re.fullmatch(pattern, text) for pattern in (f"[{SAFE_CHARACTERS}]*", *patterns)):
-            message = f"{name}='{text}': spaces, quotes and shell metacharacters are not allowed"
-            yield Finding.error("recipe-value", name, message)
-
-    def _flatten(self) -> Iterator[RecipePart]:
-        for part in self.parts:
-            yield from part.flatten()
-
-    def _check_values(self, given: Values) -> Iterator[Finding]:
-        known = {value.name: value for value in self.values}
-        for name, text in given.items():
-            if name not in known:
-                hint = did_you_mean([name], known) or f"Valid parameters: {', '.join(known)}"
-                message = f"the recipe {self.name} has no parameter {name}"
-                yield Finding.error("recipe-value", name, message, hint=hint)
-            else:
-                yield from self.check_characters(name, text)
-
-        for name, value in known.items():
-            is_replaced = any(address.replaces(name, given) for address in self.addresses)
-            if value.default is None and not (given.get(name, "").strip(",") or is_replaced):
-                message = f"the recipe {self.name} needs {name}: {value.text}"
-                yield Finding.error("recipe-value", name, message)
-
-        nodes = nodes_in(given)
-        if not self.is_shape and len(set(nodes)) < len(nodes):
-            message = f"nodes={given['nodes']} lists a node more than once"
-            yield Finding.error("recipe-value", "nodes", message)
-
-
-def confine_to_nodes(id: str, nodes: Iterable[str]) -> str:
-    """Return the constraint that keeps the resource *id* off all nodes except *nodes*."""
-    elsewhere = " and ".join(f"#uname ne {name}" for name in nodes)
-    return f"location {id}-nodes {id} resource-discovery=never rule -inf: {elsewhere}"
-
-
-def defined_in(text: str) -> list[str]:
-    """Return the ids that the text of a recipe defines."""
-    return re.findall(r"^(?!set |property )[a-z]\S* (\S+)", text, re.MULTILINE)
-
-
-def _outermost(lines: list[str]) -> list[str]:
-    """Return the resources in *lines* that are in no group and no clone."""
-    heads = [line.split() for line in lines if line.startswith(("primitive ", "group ", "clone "))]
-    inner = {id for words in heads if words[0] != "primitive" for id in words[2:]}
-    return [words[1] for words in heads if words[1] not in inner]
+    def advise(self, spec: SpecT) -> Iterable[str]:
+        """Return how to use the new service."""
+        return ()

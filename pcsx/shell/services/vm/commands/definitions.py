@@ -17,7 +17,6 @@ from pcsx.cib.document import Cib
 from pcsx.cib.edit import read
 from pcsx.errors import Failed, PcsxError
 from pcsx.readiness.machine.facts import MachineFacts
-from pcsx.services.vm.agent.definition import memory_mib
 from pcsx.services.vm.domain_xml import GuestDomain, compact_xml
 from pcsx.services.vm.readiness import read_domain
 from pcsx.text.listing import listed
@@ -38,11 +37,6 @@ def checked_definition(source: str, xml: str) -> str:
     if len((compact := compact_xml(xml)).encode()) > DEFINITION_MAX:
         raise Failed(f"the definition in {source} is larger than {DEFINITION_MAX >> 10} KiB")
     return compact
-
-
-def migration_timeout_s(xml: str) -> int:
-    """Return a timeout in which a 1 Gbit/s link copies the guest's memory about three times."""
-    return max(600, 30 * memory_mib(xml) // 1024)
 
 
 def ask_nodes(

@@ -1,0 +1,130 @@
+"""The revisions of a service, as JSON in a meta attribute of its outermost resource.
+
+There they follow a rename, a deletion, an undo and a restore. The attribute's name makes it a
+secret, and lets only those write it who may change all that the resource runs
+(`cib/security/controls.py`). So nobody can plant a command for another's rollback.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from typing import Final, NamedTuple, TypedDict
+
+from pcsx.apps.configured import ResourceIndex
+from pcsx.apps.keys import Value, Values, invalid_value
+from pcsx.cib.properties.options import REVISIONS
+from pcsx.errors import Failed
+from pcsx.text.json_input import json_value
+from pcsx.text.redact import HIDDEN
+from pcsx.text.typed_json import decode
+
+REVISIONS_MAX: Final = 10
+_FORMAT: Final = 1
+_BYTES_MAX: Final = 48_000
+"""Release 0.7.0 passes the attribute to agents, in a variable that Linux limits to 128 KiB."""
+
+
+class Revision(NamedTuple):
+    """The *values* that the user chose, and the defaults that were *detected* on the nodes."""
+
+    number: int
+    time: str
+    cause: str
+    values: Values
+    detected: Values
+
+
+class ServiceHistory(NamedTuple):
+    """The *revisions*, oldest first, of the service that a *recipe* has created as *id*."""
+
+    recipe: str
+    id: str
+    revisions: Sequence[Revision]
+
+
+class _Format(TypedDict):
+    format: int
+
+
+class _RevisionJson(TypedDict):
+    number: int
+    time: str
+    cause: str
+    values: dict[str, str | int | list[str]]
+    detected: dict[str, str | int | list[str]]
+
+
+class _HistoryJson(_Format):
+    recipe: str
+    id: str
+    revisions: list[_RevisionJson]
+
+
+def read_history(configured: ResourceIndex, id: str) -> ServiceHistory | None:
+    """Return the history that the resource *id* has, if any. Raise `Failed` if it is unreadable."""
+    text = configured.meta(id).get(REVISIONS)
+    if not text:
+        return None
+    if text == HIDDEN:
+        raise Failed(f"the definition of {id} is readable only with the permission to change it")
+
+    try:
+        parsed = json_value(text)
+        if decode(_Format, parsed)["format"] > _FORMAT:
+            raise Failed(f"a newer pcsx has stored the revisions of {id}", "Upgrade this node.")
+        stored = decode(_HistoryJson, parsed)
+    except ValueError as error:
+        text = f"the stored revisions of {id} are damaged ({error})"
+        raise Failed(text, describe_discarding(id)) from None
+
+    revisions = [
+        Revision(
+            entry["number"],
+            entry["time"],
+            entry["cause"],
+            values=_with_tuples(entry["values"]),
+            detected=_with_tuples(entry["detected"]),
+        )
+        for entry in stored["revisions"]
+    ]
+    return ServiceHistory(stored["recipe"], stored["id"], revisions) if revisions else None
+
+
+def describe_discarding(id: str) -> str:
+    return f"To discard the revisions, run: pcsx resource meta {id} {REVISIONS}="
+
+
+def find_renamed(configured: ResourceIndex) -> dict[str, str]:
+    """Return the present id of each service that has been renamed, by its former one."""
+    renamed = {}
+    for resource in configured.list_resources():
+        with suppress(Failed):  # another service's damage must not block this one
+            history = read_history(configured, resource.id)
+            if history and not configured.has(history.id):
+                renamed[history.id] = resource.id
+    return renamed
+
+
+def _with_tuples(values: Mapping[str, str | int | list[str]]) -> dict[str, Value]:
+    return {
+        name: tuple(value) if isinstance(value, list) else value for name, value in values.items()
+    }
+
+
+def write_history(configured: ResourceIndex, history: ServiceHistory) -> None:
+    """Store *history*, without as many of its oldest revisions as the limits require."""
+    revisions = [revision._asdict() for revision in history.revisions[-REVISIONS_MAX:]]
+    header = {"format": _FORMAT, "recipe": history.recipe, "id": history.id}
+
+    while revisions:
+        stored = header | {"revisions": revisions}
+        text = json.dumps(stored, separators=(",", ":"), ensure_ascii=False)
+        if len(text.encode(errors="replace")) <= _BYTES_MAX:
+            break
+        del revisions[0]
+    else:
+        raise invalid_value("id", f"the values of {history.id} exceed {_BYTES_MAX} bytes")
+
+    configured.set_meta(history.id, REVISIONS, text)

@@ -1,0 +1,163 @@
+"""An existing service: its revisions, and the values that were changed by hand since the last."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+
+from pcsx.apps.configured import ResourceIndex, agent_of, list_ids, walk_resources
+from pcsx.apps.keys import Value, Values, text_of
+from pcsx.apps.revisions import Revision, describe_discarding, read_history
+from pcsx.apps.spec import ServiceSpec
+from pcsx.cib.editable import Element
+from pcsx.errors import Failed, Finding, Refused
+from pcsx.text.listing import listed
+
+
+class StoredService:
+    """The service *id* with its *revisions*, of which the last is current."""
+
+    def __init__(
+        self,
+        spec_type: type[ServiceSpec],
+        id: str,
+        revisions: Sequence[Revision],
+        configured: ResourceIndex,
+        former_id: str = "",
+    ) -> None:
+        """*former_id* is the id that the service had at its last revision."""
+        self.spec_type = spec_type
+        self.id = id
+        self.revisions = revisions
+        self._configured = configured
+        self._former_id = former_id or id
+
+        self.running = revisions[-1]
+        """The current revision, with the manual changes."""
+        self.spec = self._load(self.running)
+        self.base = self._built = self.spec.build_all()
+        """What that builds, which is the base of the next merge."""
+        self.manual: dict[str, str] = {}
+        """The values that were changed by hand. A removed one is empty."""
+
+        # If no specification can express the changes, the merge still finds and keeps them.
+        with suppress(Refused):
+            self._read_manual_changes()
+
+    @property
+    def is_assumed(self) -> bool:
+        """Whether nothing is known of it but its resources."""
+        return self.running.number == 0
+
+    def _load(self, revision: Revision) -> ServiceSpec:
+        values = {**revision.values, **revision.detected, "id": self.id}
+        return self.spec_type.from_stored(values).recall(self._configured)
+
+    def _read_manual_changes(self) -> None:
+        built = self.spec.read_values(ResourceIndex.from_elements(self.base))
+        live = self.spec.read_values(self._configured)
+        names = [name for name in built | live if built.get(name, "") != live.get(name, "")]
+        if not names:
+            return
+
+        manual = {name: live.get(name, "") for name in names}
+        detected = {
+            name: value for name, value in self.running.detected.items() if name not in names
+        }
+        running = self.running._replace(
+            cause="changed by hand",
+            values=self.with_texts(self.running.values, manual),
+            detected=detected,
+        )
+        spec = self._load(running)
+
+        self.base = spec.build_all()
+        self.running = running
+        self.spec = spec
+        self.manual = manual
+
+    def with_texts(self, values: Values, texts: dict[str, str]) -> dict[str, Value]:
+        """Return *values* with the command line's *texts*. An empty text removes its key."""
+        merged = {**values, **self.spec_type.parse_texts(texts)}
+        return {name: value for name, value in merged.items() if texts.get(name) != ""}
+
+    def has_values(self, values: Values) -> bool:
+        """Return whether the current revision has these *values*, in any order or notation."""
+        return _list_texts(values) == _list_texts(self.revisions[-1].values)
+
+    def compare_manual(self, values: Values) -> tuple[dict[str, str], list[str]]:
+        """Return the manual changes that the new *values* leave alone, and the keys in conflict."""
+        stored = _list_texts(self.revisions[-1].values)
+        wanted = _list_texts(values)
+        names = [name for name, text in self.manual.items() if wanted.get(name, "") != text]
+
+        kept = {name: self.manual[name] for name in names if wanted.get(name) == stored.get(name)}
+        return kept, [name for name in names if name not in kept]
+
+    def list_revisions_before(self, values: Values, now: str) -> list[Revision]:
+        """Return the revisions to keep before a new one with *values*."""
+        if self.is_assumed:
+            return []
+
+        # What ran until now must stay available for a rollback.
+        is_same = _list_texts(values) == _list_texts(self.running.values)
+        if not self.manual or is_same:
+            return list(self.revisions)
+        return [*self.revisions, self.running._replace(number=self.running.number + 1, time=now)]
+
+    def check_members(self, elements: Sequence[Element]) -> Iterator[Finding]:
+        """Refuse to create a member of *elements* again, if it may still exist under another id."""
+        configured = self._configured
+        if self._former_id != self.id and not configured.has(self.spec.server_id):
+            text = f"{self._former_id} has been renamed to {self.id}, but its members have not"
+            hint = f"To restore the name, run: pcsx configure rename {self.id} {self._former_id}"
+            yield Finding.error("recipe-value", "id", text, hint=hint)
+            return
+
+        former = {*list_ids(self.base), *(() if self.is_assumed else list_ids(self._built))}
+        known = former | {*list_ids(elements)}
+        for container in walk_resources(elements):
+            others = [id for id in configured.members(container.id) if id not in known]
+            for member in container.all("primitive"):
+                if others and member.id in former and not configured.has(member.id):
+                    yield self._describe_missing(member, container.id, others)
+
+    def _describe_missing(self, member: Element, container: str, others: list[str]) -> Finding:
+        alike = [id for id in others if self._configured.agent(id) == agent_of(member)]
+        text = f"{container} is in use with {listed(others)}, but without {member.id}"
+        hint = f"If it was renamed, run: pcsx configure rename {(alike or others)[0]} {member.id}"
+        force = "" if member.id == self.spec.server_id else "recipe-value"
+        return Finding.error("recipe-value", "id", text, hint=hint, force=force)
+
+
+def _list_texts(values: Values) -> dict[str, str]:
+    return {name: text_of(value) for name, value in values.items()}
+
+
+def find_service(
+    spec_type: type[ServiceSpec], id: str, configured: ResourceIndex, assumed: Values | None = None
+) -> StoredService | None:
+    """Return the service *id*, or None if it does not exist.
+
+    One from before release 0.8 is imported if its recipe can do that. Otherwise it is taken to
+    have the *assumed* values, and each difference counts as a manual change.
+    """
+    if not configured.has(id):
+        return None
+
+    if (history := read_history(configured, id)) is not None:
+        if history.recipe != spec_type.recipe:
+            raise Failed(f"the id {id} is in use by a service of the recipe {history.recipe}")
+        revisions = history.revisions
+    elif texts := spec_type.import_values(id, configured):
+        revisions = [Revision(1, "", "imported", spec_type.parse_texts(texts), detected={})]
+    elif assumed is not None:
+        return StoredService(spec_type, id, [Revision(0, "", "", assumed, {})], configured)
+    else:
+        return None
+
+    try:
+        return StoredService(spec_type, id, revisions, configured, history.id if history else id)
+    except Refused as refusal:
+        hint = f"If a newer pcsx has stored it, upgrade this node. {describe_discarding(id)}"
+        raise Failed(f"the definition of {id} cannot be read ({refusal})", hint) from None

@@ -1,0 +1,72 @@
+"""The resources of an application: a command, a unit, a job or a Compose stack.
+
+Each of the other services that it can use adds its keys in a base class.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from typing import Self
+
+from pcsx.apps.configured import ResourceIndex
+from pcsx.apps.elements import group, monitor, primitive, timeouts
+from pcsx.apps.keys import Texts
+from pcsx.cib.editable import Element
+from pcsx.cib.resources.required_data import DATA, DISPENSABLE, RECIPE_CHECK, REQUIRED
+from pcsx.services.compose.build import StackSpec
+from pcsx.services.job.build import JobSpec
+
+
+@dataclass(frozen=True, kw_only=True)
+class AppSpec(StackSpec, JobSpec):
+    recipe = "app"
+
+    marks_data: bool = True
+    """Release 0.7 has not marked the group's data, and its playbooks must not see a difference."""
+
+    @property
+    def import_meta(self) -> Texts:
+        return {DATA: REQUIRED}
+
+    def recall(self, configured: ResourceIndex) -> Self:
+        marks_data = not configured.has(self.id) or DATA in configured.meta(self.id)
+        return replace(super().recall(configured), marks_data=marks_data)
+
+    def build(self) -> Iterator[Element]:
+        agent = self.describe_server()
+        server = primitive(
+            self.server_id,
+            agent.name,
+            agent.params,
+            meta={RECIPE_CHECK: self.build_check()},
+            operations=[*timeouts(start=agent.start_s, stop=agent.stop_s), monitor(10, timeout=60)],
+        )
+
+        meta = {"requires": self.requires, DATA: REQUIRED if self.marks_data else ""}
+        if DISPENSABLE in self.data:
+            meta[DATA] = DISPENSABLE
+
+        yield from self.build_adoption()
+        yield group(self.id, [*self.build_ips(), server, *self.build_routes()], meta)
+        yield from self.build_placement()
+        yield from self.build_volume()
+
+    def read_values(self, configured: ResourceIndex) -> dict[str, str]:
+        texts = super().read_values(configured)
+        if configured.meta(self.id).get(DATA) == DISPENSABLE:
+            texts["data"] = f"{texts['data']},{DISPENSABLE}".lstrip(",")
+        return texts
+
+    @classmethod
+    def import_values(cls, id: str, configured: ResourceIndex) -> Texts:
+        blank = cls(id=id)
+        if configured.container(blank.server_id) != id:
+            return {}
+
+        texts = blank.recall(configured).read_values(configured)
+        if not any(texts.get(name) for name in ("command", "unit", "compose")):
+            return {}
+
+        texts.pop("size", None)  # it was probably not the user's choice, and stays without the key
+        return {name: texts[name] for name in cls.keys_by_name() if texts.get(name)}
