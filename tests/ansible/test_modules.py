@@ -24,7 +24,9 @@ def cluster(tmp_path: Path) -> Collection:
     return made
 
 
+SHOP = '[app.shop]\ncommand = "/opt/serve --password geheim"\n'
 TASKS: dict[str, tuple[str, dict[str, Any]]] = {
+    "app": ("app", {"content": SHOP, "force": True}),
     "config": ("config", {"content": "primitive c ocf:pacemaker:Dummy\n", "force": True}),
     "property": ("property", {"values": {"no-quorum-policy": "stop"}}),
     "defaults": ("property", {"scope": "resource_defaults", "values": {"priority": 3}}),
@@ -96,6 +98,15 @@ def test_resource_that_an_operator_disabled_stays_disabled(cluster: Collection):
     cluster.run("resource", id="a", state="disabled")
     assert not cluster.run("resource", id="c", agent="ocf:pacemaker:Dummy", force=True)["changed"]
     assert not cluster.run("config", content=SERVICE, force=True)["changed"]
+
+
+def test_app_prunes_and_does_not_return_its_file(cluster: Collection):
+    options = {"owner": "shop", "prune": True, "force": True}
+    made = cluster.run("app", content=SHOP + '[app.blog]\ncommand = "/opt/blog"\n', **options)
+    assert "/opt/serve" in json.dumps(made) and "geheim" not in json.dumps(made)
+
+    assert cluster.run("app", content=SHOP, **options)["changed"]
+    assert b"shop-server" in cluster.file.read_bytes() and b"blog" not in cluster.file.read_bytes()
 
 
 def test_the_configuration_is_not_logged(cluster: Collection):
