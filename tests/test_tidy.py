@@ -627,3 +627,45 @@ def test_no_python_that_pcsx_starts_imports_from_the_current_directory():
     """`-m` and `-c` put it first on the path, unless `-P` or `-I` comes before them."""
     unsafe = re.compile(r'(executable|python),(?:\s*"-[^PI]",)*\s*"-[mc]"')
     assert [name_of(file) for file in FILES if unsafe.search(file.read_text("utf-8"))] == []
+
+
+# --- one way to do each thing ---------------------------------------------------------------------
+
+
+def calls_in(node: ast.AST) -> list[ast.Call]:
+    return [call for call in ast.walk(node) if isinstance(call, ast.Call)]
+
+
+def _is_rename(call: ast.Call) -> bool:
+    name = ast.unparse(call.func)
+    is_of_path = name.endswith((".rename", ".replace")) and len(call.args) == 1
+    return name in ("os.rename", "os.replace") or (is_of_path and not call.keywords)
+
+
+_WRITES_A_FILE = re.compile(r"""\bwrite(_text|_bytes)?\(|\bdump\(|open\(.*'w""")
+OWN_RENAMES = {
+    "pcsx.system.files": "the one atomic write",
+    "pcsx.agents.bundled.config_files": "works through directory descriptors, also for links",
+    "pcsx.agents.bundled.fence_pcsx_demo": "a script that imports nothing from pcsx",
+    "pcsx.agents.bundled.http": "the same",
+    "pcsx.services.redis.agent.snapshot": "copies gigabytes, with a deadline",
+    "pcsx.shell.install.standalone": "runs the new binary before it replaces the old one",
+    "pcsx.services.postgresql.agent.founding": "renames a whole directory",
+    "pcsx.services.volume.agent.seals": "the same",
+    "pcsx.tools.local.directory": "the same",
+}
+"""The only modules with a function that writes a file and renames something."""
+
+
+def test_files_are_replaced_only_by_write_atomically():
+    candidates = count_by_module(re.compile(r"\.(rename|replace)\("))
+    renaming = {
+        name_of(file)
+        for file in FILES
+        if name_of(file) in candidates
+        for function in ast.walk(tree_of(file))
+        if isinstance(function, ast.FunctionDef)
+        and any(map(_is_rename, calls_in(function)))
+        and _WRITES_A_FILE.search(ast.unparse(function))
+    }
+    assert renaming == OWN_RENAMES.keys()

@@ -46,6 +46,7 @@ from pcsx.pe.read.working_set import working_set
 from pcsx.pe.recovery.virtual_machines import is_guest, reboot_time_ms
 from pcsx.pe.transition import REPORTED
 from pcsx.protocol import Cleanup, FailResource, GetCib, GetStatus, NextChange, Tool
+from pcsx.system.files import write_atomically
 
 ALIVE_S: Final = 5.0
 """Maximum interval between updates of the liveness file that the agent monitors, in seconds."""
@@ -355,9 +356,7 @@ def main(state: Path, node: str) -> None:
 
     def alive() -> None:
         uptime_s = Path("/proc/uptime").read_text().partition(".")[0]
-        temporary = state.with_suffix(".new")
-        temporary.write_text(f"{os.getpid()} {uptime_s}\n")
-        temporary.replace(state)
+        write_atomically(state, f"{os.getpid()} {uptime_s}\n", mode=0o644, is_durable=False)
 
     with contextlib.suppress(PermissionError):
         os.setsid()

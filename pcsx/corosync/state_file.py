@@ -15,6 +15,7 @@ from pathlib import Path
 
 from pcsx.client import socket_path
 from pcsx.common.lean import dataclass
+from pcsx.system.files import write_atomically
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,9 +37,8 @@ def path() -> Path:
 
 def write(state: BridgeState) -> None:
     """Replace the file atomically."""
-    temporary = path().with_suffix(".new")
-    temporary.write_text(json.dumps({"pid": state.pid, "fenced": state.fenced}))
-    temporary.replace(path())
+    text = json.dumps({"pid": state.pid, "fenced": state.fenced})
+    write_atomically(path(), text, mode=0o644, is_durable=False)
 
 
 def read() -> BridgeState:

@@ -19,6 +19,7 @@ from pcsx.sbd.settings import (
     settings_file,
     with_variables,
 )
+from pcsx.system.files import write_atomically
 from pcsx.system.watchdog import offer
 
 UNIT: Final = "pcsx-sbd.service"
@@ -59,12 +60,7 @@ def enable(overrides: Mapping[str, str], node: str) -> None:
         overrides = {**overrides, "SBD_OPTS": f"{variables.get('SBD_OPTS', '')} -n {node}".strip()}
     if {**variables, **overrides} != variables:
         old = file.read_text(errors="surrogateescape") if file.exists() else ""
-        new = file.with_name(f".{file.name}.new")
-        with new.open("w", errors="surrogateescape") as stream:
-            stream.write(with_variables(old, overrides))
-            stream.flush()
-            os.fsync(stream.fileno())
-        new.replace(file)
+        write_atomically(file, with_variables(old, overrides), mode=0o644)
         disable()
     _start()
 

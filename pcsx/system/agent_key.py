@@ -10,6 +10,8 @@ import hmac
 import os
 from typing import Final
 
+from pcsx.system.files import write_atomically
+
 NAME: Final = "agents.key"
 _KEY_BYTES: Final = 32
 
@@ -24,14 +26,9 @@ def read(run_dir: str) -> bytes:
 
 def write(run_dir: str, cluster_key: bytes) -> None:
     """Replace the key with that of *cluster_key*. If that fails, the node has none."""
-    path = os.path.join(run_dir, NAME)
-    temporary = f"{path}.new"
+    key = hmac.digest(cluster_key, b"pcsx agents", "sha256")
     try:
-        with contextlib.suppress(FileNotFoundError):
-            os.unlink(temporary)
-        with open(os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as file:
-            file.write(hmac.digest(cluster_key, b"pcsx agents", "sha256"))
-        os.rename(temporary, path)
+        write_atomically(os.path.join(run_dir, NAME), key, is_durable=False)
     except OSError:
         # A removed node may know the old key.
         remove(run_dir)

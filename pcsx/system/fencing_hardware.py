@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from pcsx.common.fencing_hardware import FencingHardware, WatchdogSearch
+from pcsx.system.files import write_atomically
 from pcsx.system.watchdog import (
     INITIAL_PID_NAMESPACE,
     IPMI,
@@ -333,14 +334,9 @@ def _write_record(directory: str, name: str, text: str) -> None:
     if not directory:
         return
 
-    new_file = Path(directory, f"{name}.new")
+    is_durable = name == _MODULES_FILE  # the next boot may follow a reset
     with contextlib.suppress(OSError):
-        with new_file.open("w") as file:
-            file.write(f"{text}\n")
-            file.flush()
-            if name == _MODULES_FILE:  # the next boot may follow a reset
-                os.fsync(file.fileno())
-        new_file.replace(Path(directory, name))
+        write_atomically(Path(directory, name), f"{text}\n", mode=0o644, is_durable=is_durable)
 
 
 def _read(path: Path) -> str:

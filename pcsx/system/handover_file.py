@@ -10,6 +10,7 @@ import contextlib
 import os
 from typing import Final
 
+from pcsx.system.files import write_atomically
 from pcsx.system.machine_boot import machine_boot
 
 NAME: Final = "attributes"
@@ -29,12 +30,8 @@ def write(run_dir: str, text: str) -> None:
     if not text:
         _remove(path)
         return
-    temporary = f"{path}.new"
     try:
-        _remove(temporary)
-        with open(os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w") as file:
-            file.write(f"{machine_boot()}\n{text}")
-        os.rename(temporary, path)
+        write_atomically(path, f"{machine_boot()}\n{text}", is_durable=False)
     except OSError:
         # The old file would bring back values that have since been changed or deleted.
         _remove(path)

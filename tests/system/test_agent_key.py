@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
+from unittest.mock import Mock
 
 from pcsx.system import agent_key
 
@@ -19,8 +20,8 @@ def test_key_changes_with_the_cluster_key_and_only_its_owner_can_read_it(tmp_pat
     assert (tmp_path / agent_key.NAME).stat().st_mode & 0o777 == 0o600
 
 
-def test_failed_write_leaves_no_former_key(tmp_path: Path):
+def test_failed_write_leaves_no_former_key(tmp_path: Path, monkeypatch):
     agent_key.write(str(tmp_path), b"1" * 32)
-    (tmp_path / f"{agent_key.NAME}.new").mkdir()
+    monkeypatch.setattr("os.rename", Mock(side_effect=OSError("the disk is full")))
     agent_key.write(str(tmp_path), b"2" * 32)
     assert agent_key.read(str(tmp_path)) == b""

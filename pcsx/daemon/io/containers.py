@@ -36,6 +36,7 @@ from pcsx.daemon.io.container_calls import ContainerCalls, open_pipe
 from pcsx.daemon.io.threads import in_a_thread
 from pcsx.daemon.remote.inside import PROCESS
 from pcsx.protocol import Tool
+from pcsx.system.files import write_atomically
 from pcsx.text.typed_json import decode
 
 PLACE: Final = "containers"
@@ -76,10 +77,7 @@ def install(tools: Path) -> None:
     agents = (file for file in OCF_AGENTS.values() if file.endswith(".sh"))
     files |= {Path(file).name: source / file for file in (*agents, *bundled.SUBSTITUTES.values())}
     for name, file in files.items():
-        temporary = tools / f".{name}.new"
-        temporary.write_bytes(file.read_bytes())
-        temporary.chmod(0o755)
-        temporary.replace(tools / name)
+        write_atomically(tools / name, file.read_bytes(), mode=0o755, is_durable=False)
 
 
 @dataclass(slots=True)

@@ -48,6 +48,7 @@ from pcsx.ring.port import (
     Snapshot,
     SoloIntent,
 )
+from pcsx.system.files import sync, write_atomically
 from pcsx.text.json_input import natural
 
 SNAPSHOTS_KEPT: Final = 2
@@ -90,15 +91,15 @@ def create(path: Path, snapshot: Snapshot, *, boot: int = 0) -> None:
         (staging / "wal").mkdir(parents=True, mode=0o700)
         (staging / "snap").mkdir(mode=0o700)
         _write_snapshot(staging, snapshot)
-        _write_atomically(
+        write_atomically(
             staging / "hard", _encode_hard_file(wal.Slot(2, 0, HardState(boot_counter=boot)))
         )
         os.close(_new_segment(staging / "wal", 1, wal.SEGMENT_BYTES))
         for directory in (staging / "wal", staging):
-            _sync_directory(directory)
+            sync(directory)
 
         os.rename(staging, path)
-        _sync_directory(path.parent)
+        sync(path.parent)
     except OSError as error:
         raise Failed(f"cannot write {path}: {error.strerror}") from error
 
@@ -187,8 +188,7 @@ def distrust_log(path: Path, boot: int) -> None:
     The marker is written first, because other nodes admit this node as soon as its counter is
     higher.
     """
-    _write_atomically(path / _AMNESIAC, b"")
-    _sync_directory(path)
+    write_atomically(path / _AMNESIAC, b"")
 
     recovered = recover(path)
     hard = replace(recovered.hard, boot_counter=max(boot, recovered.hard.boot_counter))
@@ -285,14 +285,6 @@ def _read_snapshot(path: Path, stem: str) -> Snapshot | None:
 # --- writing --------------------------------------------------------------------------------------
 
 
-def _sync_directory(directory: Path) -> None:
-    fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
-    try:
-        os.fsync(fd)
-    finally:
-        os.close(fd)
-
-
 def _write_all(fd: int, data: bytes, offset: int) -> None:
     view = memoryview(data)
     while view:
@@ -319,22 +311,6 @@ def _write_durably(fd: int, data: bytes, offset: int) -> None:
         offset += written
 
 
-def _write_atomically(file: Path, data: bytes) -> None:
-    """Write *file* completely or not at all. The caller syncs its directory."""
-    temporary = file.with_name(file.name + ".tmp")
-    fd = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)
-    try:
-        _write_all(fd, data, 0)
-        os.fsync(fd)
-    except OSError:
-        with suppress(OSError):
-            os.unlink(temporary)
-        raise
-    finally:
-        os.close(fd)
-    os.rename(temporary, file)
-
-
 def _encode_hard_file(slot: wal.Slot) -> bytes:
     """Return the content of a new `hard` file, whose two slots hold *slot* and its predecessor."""
     blocks = bytearray(2 * wal.SLOT_BYTES)
@@ -349,7 +325,7 @@ def _new_segment(directory: Path, number: int, size: int) -> int:
     fd = _create_zeroed(directory / f"{number:08}.tmp", size)
     try:
         os.rename(directory / f"{number:08}.tmp", directory / f"{number:08}.seg")
-        _sync_directory(directory)
+        sync(directory)
     except OSError:
         os.close(fd)
         raise
@@ -415,9 +391,8 @@ def _write_snapshot(path: Path, snapshot: Snapshot) -> None:
         "sha256": hashlib.sha256(snapshot.state).hexdigest(),
         "config": snapshot.config.to_bytes().decode(),
     }
-    _write_atomically(directory / f"{stem}.state", snapshot.state)
-    _write_atomically(directory / f"{stem}.meta", json.dumps(meta, sort_keys=True).encode())
-    _sync_directory(directory)
+    write_atomically(directory / f"{stem}.state", snapshot.state)
+    write_atomically(directory / f"{stem}.meta", json.dumps(meta, sort_keys=True).encode())
 
 
 def _highest_index(records: Iterable[wal.Record]) -> int:
@@ -531,8 +506,7 @@ class _Files:
 
     def _mark_amnesiac(self) -> None:
         if not (self._path / _AMNESIAC).exists():
-            _write_atomically(self._path / _AMNESIAC, b"")
-            _sync_directory(self._path)
+            write_atomically(self._path / _AMNESIAC, b"")
         self._amnesiac = True
 
     def _save_peers(self, snapshot: Snapshot | None, entries: Iterable[LogEntry]) -> None:
@@ -544,11 +518,11 @@ class _Files:
             return
         self._peers = config
         try:
-            _write_atomically(self._path / _PEERS, config.to_bytes())
+            write_atomically(self._path / _PEERS, config.to_bytes())
         except OSError:
             # The log does not depend on this copy, but a stale one would trust removed nodes.
             (self._path / _PEERS).unlink(missing_ok=True)
-        _sync_directory(self._path)
+        sync(self._path)
 
     def perform(self, group: list[Persist]) -> None:
         """Store *group* durably: the hard state, a snapshot, then the log."""
@@ -621,7 +595,7 @@ class _Files:
         self._spare = None
         if spare is not None and needed <= wal.SEGMENT_BYTES:
             os.rename(self._wal / "spare", self._wal / f"{number:08}.seg")
-            _sync_directory(self._wal)
+            sync(self._wal)
             self._fd = spare
         else:
             if spare is not None:
@@ -661,7 +635,7 @@ class _Files:
 
         with suppress(FileNotFoundError):
             os.unlink(self._path / _AMNESIAC)
-        _sync_directory(self._path)
+        sync(self._path)
         self._amnesiac = False
 
     def _compact(self, index: int) -> None:

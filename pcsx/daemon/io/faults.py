@@ -19,6 +19,7 @@ from pcsx.daemon.io import journal
 from pcsx.daemon.state import crash_records
 from pcsx.daemon.state.crash_records import Crash
 from pcsx.ring.port import Priority
+from pcsx.system.files import write_atomically
 from pcsx.system.memory_file import memory_file
 
 EXIT_BUG = 70
@@ -94,18 +95,6 @@ def load_crashes(path: str) -> list[Crash]:
 
 def store_crash(path: str, crash: Crash) -> None:
     """Add *crash* to the file *path* durably, if the disk allows it."""
-    temporary = f"{path}.new"
     with contextlib.suppress(OSError):
-        text = crash_records.to_bytes([*load_crashes(path), crash])
-        fd = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)
-        # Unlike `os.write`, this raises if the disk fills up, so the old file is not replaced.
-        with open(fd, "wb") as file:
-            file.write(text)
-            file.flush()
-            os.fsync(fd)
-        os.rename(temporary, path)
-        directory = os.open(Path(path).parent, os.O_RDONLY | os.O_DIRECTORY)
-        try:
-            os.fsync(directory)  # a watchdog reset often follows a crash
-        finally:
-            os.close(directory)
+        # A watchdog reset often follows a crash.
+        write_atomically(path, crash_records.to_bytes([*load_crashes(path), crash]))

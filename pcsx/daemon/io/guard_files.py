@@ -18,6 +18,7 @@ from pcsx.common.start_guards import (
     find_guards,
     render_guard,
 )
+from pcsx.system.files import write_atomically
 
 _CONSEQUENCE: Final = "so a start outside the cluster is not prevented"
 
@@ -79,20 +80,8 @@ def _write_guard(path: Path, content: bytes) -> bool:
     if path.exists() and path.read_bytes() == content:
         return False
 
-    # systemd ignores hidden files, so it never reads half of a guard.
     path.parent.mkdir(exist_ok=True)
-    staged = path.with_name(f".{path.name}.new")
-    with staged.open("wb") as file:
-        file.write(content)
-        file.flush()
-        os.fsync(file.fileno())
-    staged.replace(path)
-
-    directory = os.open(path.parent, os.O_RDONLY)
-    try:
-        os.fsync(directory)
-    finally:
-        os.close(directory)
+    write_atomically(path, content, mode=0o644)
     return True
 
 

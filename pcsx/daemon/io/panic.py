@@ -8,8 +8,6 @@ panic`).
 
 from __future__ import annotations
 
-import contextlib
-import os
 import time
 from collections.abc import Iterable
 from typing import Final
@@ -18,6 +16,7 @@ from pcsx.common.lean import dataclass
 from pcsx.daemon.io.datagrams import Sender
 from pcsx.ring.transport.death_notice import panic_key, seal_panic_notice
 from pcsx.ring.transport.heart_port import StoreDeathNotices
+from pcsx.system.files import write_atomically
 
 ROUNDS: Final = 5
 PAUSE_S: Final = 0.05
@@ -55,21 +54,7 @@ def store(path: str, lines: Iterable[PanicPacket]) -> None:
     The old file stays complete until the new one is, because a panic may come at any moment.
     """
     text = "".join(f"{line.host} {line.port} {line.packet.hex()}\n" for line in lines)
-    temporary = f"{path}.new"
-    with contextlib.suppress(FileNotFoundError):
-        os.unlink(temporary)
-    file = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
-    try:
-        os.write(file, text.encode())
-        os.fsync(file)
-    finally:
-        os.close(file)
-    os.rename(temporary, path)
-    directory = os.open(os.path.dirname(path) or ".", os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
-    try:
-        os.fsync(directory)
-    finally:
-        os.close(directory)
+    write_atomically(path, text)
 
 
 def read(path: str) -> list[PanicPacket]:

@@ -8,18 +8,19 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from pcsx.daemon.io.state import REMOTE, sync_directories, unusable_remote_error, write_secret
+from pcsx.daemon.io.state import REMOTE, unusable_remote_error
 from pcsx.daemon.remote.credentials import RemoteCredentials
+from pcsx.system.files import sync, write_atomically
 
 
 def store(state_dir: Path, data: bytes) -> None:
     """Write *data* durably, or remove the file if *data* is empty."""
     file = state_dir / REMOTE
     if data:
-        write_secret(file, data)
+        write_atomically(file, data)
         return
     file.unlink(missing_ok=True)
-    sync_directories((state_dir,))
+    sync(state_dir)
 
 
 def credentials_for_next_boot(state_dir: Path) -> RemoteCredentials | None:
@@ -31,5 +32,5 @@ def credentials_for_next_boot(state_dir: Path) -> RemoteCredentials | None:
         credentials = RemoteCredentials.from_bytes(file.read_bytes()).next_boot
     except (ValueError, KeyError, TypeError, AttributeError) as error:
         raise unusable_remote_error(f"{file} is damaged: {error}", state_dir) from error
-    write_secret(file, credentials.to_bytes())
+    write_atomically(file, credentials.to_bytes())
     return credentials

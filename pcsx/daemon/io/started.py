@@ -16,6 +16,7 @@ from typing import Final
 
 from pcsx.agents.invoke import STARTED
 from pcsx.agents.types import Exit, RecordedOperation, StartRecord
+from pcsx.system.files import write_atomically
 from pcsx.system.machine_boot import machine_boot
 
 _SUFFIX: Final = ".json"
@@ -90,7 +91,4 @@ def _write(operation: RecordedOperation, *, in_progress: bool) -> None:
         "tracked": True,
     }
     os.makedirs(os.path.dirname(operation.file), mode=0o700, exist_ok=True)
-    temporary = f"{operation.file}.new"
-    with open(os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w") as file:
-        json.dump(record, file)
-    os.rename(temporary, operation.file)
+    write_atomically(operation.file, json.dumps(record), is_durable=False)

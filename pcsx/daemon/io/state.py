@@ -19,7 +19,6 @@ import fcntl
 import json
 import os
 import shutil
-from collections.abc import Iterable
 from pathlib import Path
 from typing import Final
 
@@ -34,6 +33,7 @@ from pcsx.ring.log.entries import Entries
 from pcsx.ring.port import Recovered
 from pcsx.ring.transport.frames import Boot
 from pcsx.system import agent_key
+from pcsx.system.files import sync, write_atomically
 from pcsx.text.saved_text import text_of
 
 REPAIR_HINT: Final = "Repair the disk or free up space, then start pcsx."
@@ -98,7 +98,7 @@ class StateDirectory:
         if key is not None:
             raise Failed(f"{file} {fault}", "Restore or remove it.")
         key = os.urandom(32)
-        write_secret(file, key)
+        write_atomically(file, key)
         return key
 
     def write_identity(self, order: WriteIdentity) -> None:
@@ -107,12 +107,12 @@ class StateDirectory:
         # cluster's configuration still lists.
         for name, key in ((_NEXT, order.coming), (_FORMER, order.former)):
             if key:
-                write_secret(self.path / name, key)
+                write_atomically(self.path / name, key)
         if order.identity != self.identity():
-            write_secret(self.path / "identity.key", order.identity)
+            write_atomically(self.path / "identity.key", order.identity)
         if not order.coming:
             (self.path / _NEXT).unlink(missing_ok=True)
-            sync_directories((self.path,))
+            sync(self.path)
 
     def other_identity(self, which: str) -> bytes:
         """Return this node's *next* or *former* private key, or b""."""
@@ -161,7 +161,7 @@ class StateDirectory:
         # started one would stay out after its reboot.
         if permanent.exists() != was_permanent:
             with contextlib.suppress(OSError):  # a failing disk must not stop the daemon here
-                sync_directories((permanent.parent,))
+                sync(permanent.parent)
 
     def _markers(self, cluster: str) -> list[Path]:
         """Return the files that mark the node as stopped: the permanent one first."""
@@ -195,7 +195,7 @@ class StateDirectory:
         disk.create(directory, order.snapshot, boot=order.boot)
         (directory / _FOUNDING).touch()
         member = {"me": order.me, "secrets": {name: value.hex() for name, value in order.secrets}}
-        write_secret(directory / _MEMBER, json.dumps(member).encode())
+        write_atomically(directory / _MEMBER, json.dumps(member).encode())
 
     def discard_incomplete_setup(self) -> None:
         """Delete a cluster that was stored but never started, because its setup was interrupted.
@@ -211,7 +211,7 @@ class StateDirectory:
         file = self.path / cluster / _MEMBER
         member = json.loads(file.read_bytes())
         member["secrets"] = {f"psk{number}": key.hex() for number, key in enumerate(keys)}
-        write_secret(file, json.dumps(member).encode())
+        write_atomically(file, json.dumps(member).encode())
         self._write_agent_key(keys[0])
 
     def _write_agent_key(self, cluster_key: bytes) -> None:
@@ -231,9 +231,9 @@ class StateDirectory:
         directory = self.path / cluster / _DECISIONS
         directory.mkdir(mode=0o700, exist_ok=True)
         if order.body is not None:
-            write_secret(directory / f"{order.number}.body", order.body)
+            write_atomically(directory / f"{order.number}.body", order.body)
         if (directory / f"{order.number}.body").exists():
-            write_secret(directory / f"{order.number}.json", order.head)
+            write_atomically(directory / f"{order.number}.json", order.head)
         for number in order.gone:
             for kind in ("json", "body"):
                 (directory / f"{number}.{kind}").unlink(missing_ok=True)
@@ -250,7 +250,7 @@ class StateDirectory:
     def write_fence_evidence(self, text: str) -> None:
         """Store this node's fencing test results, unless it has left its cluster meanwhile."""
         if cluster := self.cluster():
-            write_secret(self.path / cluster / _FENCE_EVIDENCE, text.encode())
+            write_atomically(self.path / cluster / _FENCE_EVIDENCE, text.encode())
 
     def _read_fence_evidence(self, cluster: str) -> str:
         try:
@@ -281,7 +281,7 @@ class StateDirectory:
         for name in (_FORGOTTEN, _DECISIONS):
             if (self.path / name).exists():
                 shutil.rmtree(self.path / name)
-                sync_directories((self.path,))
+                sync(self.path)
 
     def open(self, cluster: str) -> BootRecord:
         """Begin a boot in *cluster*: recover the log, and store a higher boot counter."""
@@ -290,11 +290,11 @@ class StateDirectory:
         self._write_agent_key(psks[0])
         if (directory / _FOUNDING).exists():
             (directory / _FOUNDING).unlink()
-            sync_directories((directory,))
+            sync(directory)
 
         if (machine := hardware.detect()) != self.last_hardware(cluster):
             with contextlib.suppress(OSError):  # a node must start even with a full disk
-                write_secret(directory / _HARDWARE, machine.to_bytes())
+                write_atomically(directory / _HARDWARE, machine.to_bytes())
 
         recovered = disk.begin_boot(directory)
         nonce = int.from_bytes(os.urandom(7), "big")
@@ -342,32 +342,6 @@ def unusable_remote_error(text: str, path: Path) -> Failed:
         f"{path / REMOTE} {path / 'identity.key'} and start pcsx. Then, on the cluster node, run "
         "pcsx cluster node add-remote NODE.",
     )
-
-
-def write_secret(file: Path, data: bytes) -> None:
-    """Write *data* to *file* with mode 0600, durably and atomically."""
-    temporary = file.with_name(file.name + ".new")
-    temporary.unlink(missing_ok=True)  # in a witness's directory, it may be a symbolic link
-    fd = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
-    try:
-        view = memoryview(data)
-        while view:
-            view = view[os.write(fd, view) :]
-        os.fsync(fd)
-    finally:
-        os.close(fd)
-    temporary.rename(file)
-    sync_directories((file.parent,))
-
-
-def sync_directories(directories: Iterable[Path]) -> None:
-    """Sync *directories*, so that new names in them are durable."""
-    for directory in directories:
-        fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
-        try:
-            os.fsync(fd)
-        finally:
-            os.close(fd)
 
 
 def read_bootstrap_key(path: str) -> tuple[bytes | None, str]:

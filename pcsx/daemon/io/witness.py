@@ -24,7 +24,7 @@ from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import CloseStream, SendStream, TrustStream
 from pcsx.daemon.events import StreamClosed, StreamData, StreamOpened
 from pcsx.daemon.io.fips_mode import usable_suites
-from pcsx.daemon.io.state import StateDirectory, sync_directories, write_secret
+from pcsx.daemon.io.state import StateDirectory
 from pcsx.daemon.io.streams import Streams
 from pcsx.daemon.io.world import log, notify
 from pcsx.daemon.witness.witness import (
@@ -41,6 +41,7 @@ from pcsx.ring.cipher_suites import CipherSuite
 from pcsx.ring.port import Note
 from pcsx.ring.transport.first_trust import Token, digest_of, public_of
 from pcsx.ring.witness import VoterState
+from pcsx.system.files import sync, write_atomically
 
 TOKENS_MAX: Final = 64
 _NO_CLUSTER: Final = "0" * 32
@@ -105,12 +106,12 @@ class Files:
 
     def write_voter_state(self, cluster: str, data: bytes) -> None:
         """Write the voter state of *cluster* durably and atomically."""
-        write_secret(self.path / "seats" / f"{cluster}.json", data)
+        write_atomically(self.path / "seats" / f"{cluster}.json", data)
 
     def forget(self, cluster: str) -> None:
         """Delete the voter state of *cluster*."""
         (self.path / "seats" / f"{cluster}.json").unlink()
-        sync_directories((self.path / "seats",))
+        sync(self.path / "seats")
 
     @contextlib.contextmanager
     def _tokens(self) -> Iterator[list[dict[str, Any]]]:
@@ -127,7 +128,7 @@ class Files:
             before = json.dumps(valid)
             yield valid
             if json.dumps(valid) != before or valid != stored:
-                write_secret(file, json.dumps(valid[-TOKENS_MAX:]).encode())
+                write_atomically(file, json.dumps(valid[-TOKENS_MAX:]).encode())
                 self._match_directory_owner(file)
 
     def token_secret(self, id: bytes) -> bytes | None:

@@ -5,6 +5,8 @@ from __future__ import annotations
 import contextlib
 import os
 
+from pcsx.system.files import write_atomically
+
 
 def read(path: str) -> str:
     """Return the text of a file; empty if it does not exist."""
@@ -25,23 +27,11 @@ def read_exactly(path: str) -> str:
 
 
 def write(path: str, text: str) -> None:
-    """Replace a file atomically, with mode 0600."""
-    with open(os.open(f"{path}.new", os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w") as file:
-        file.write(text)
-    os.replace(f"{path}.new", path)
+    """Replace a file atomically, with mode 0600. It may be lost in a power failure."""
+    write_atomically(path, text, is_durable=False)
 
 
 def remove(path: str) -> None:
     """Remove a file if it exists."""
     with contextlib.suppress(FileNotFoundError):
         os.unlink(path)
-
-
-def sync(*paths: str) -> None:
-    """Flush files and directories to disk."""
-    for path in paths:
-        descriptor = os.open(path, os.O_RDONLY)
-        try:
-            os.fsync(descriptor)
-        finally:
-            os.close(descriptor)

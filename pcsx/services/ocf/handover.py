@@ -22,7 +22,8 @@ from collections.abc import Callable, Iterable
 from typing import Final, Literal, TypedDict
 
 from pcsx.services.ocf.call import ActionFailed
-from pcsx.services.ocf.files import read, remove, sync, write
+from pcsx.services.ocf.files import read, remove
+from pcsx.system.files import write_atomically
 
 from .tools import call_tool
 
@@ -111,8 +112,7 @@ class HandoverMarker:
         self._resource = os.environ.get("OCF_RESOURCE_INSTANCE", "").partition(":")[0]
 
     def set(self, phase: HandoverPhase) -> None:
-        write(self._path, json.dumps([self._resource, phase]))
-        sync(self._path, os.path.dirname(self._path))
+        write_atomically(self._path, json.dumps([self._resource, phase]))
 
     def clear(self) -> None:
         remove(self._path)

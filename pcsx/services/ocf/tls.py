@@ -5,11 +5,11 @@ No authority signs it, and it never expires. Each agent has its own way to authe
 
 from __future__ import annotations
 
-import os
 from typing import Final
 
 from pcsx.services.ocf.call import NOT_CONFIGURED, ActionFailed, as_caller, get_parameter
-from pcsx.services.ocf.files import read, sync, write
+from pcsx.services.ocf.files import read
+from pcsx.system.files import write_atomically
 
 _NAME: Final = "pcsx-replication"
 """Galera's state transfer fails if this has a space."""
@@ -36,8 +36,7 @@ def provide_certificate(path: str) -> str:
             site.main()
             text = create_certificate()
 
-        write(path, text)
-        sync(path, os.path.dirname(path))
+        write_atomically(path, text)
     return text[text.find("-----BEGIN CERTIFICATE") :]
 
 

@@ -7,10 +7,10 @@ cannot be read or written, the agent is simply run again.
 from __future__ import annotations
 
 import contextlib
-import os
 from typing import TYPE_CHECKING
 
 from pcsx.shell.base import user_dirs
+from pcsx.system.files import write_atomically
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -37,14 +37,9 @@ def store_cached(name: AgentName, fingerprint: Fingerprint | None, text: bytes) 
     if fingerprint is None:
         return
     file = _cache_path(name)
-    new = file.with_name(f".{file.name}.{os.getpid()}")
     with contextlib.suppress(OSError):
         file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-        try:
-            new.write_bytes(_header(fingerprint) + b"\n" + text)
-            new.replace(file)
-        finally:
-            new.unlink(missing_ok=True)
+        write_atomically(file, _header(fingerprint) + b"\n" + text, is_durable=False)
 
 
 def _cache_path(name: AgentName) -> Path:

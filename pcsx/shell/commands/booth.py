@@ -23,6 +23,7 @@ from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 from pcsx.shell.foreign import unsupported
 from pcsx.shell.foreign.booth_conf import BoothConf, peer_findings, ticket_findings
+from pcsx.system.files import write_atomically
 
 command = CommandGroup(
     "booth",
@@ -84,11 +85,7 @@ def _write(run: Run, path: Path, data: bytes, *, mode: int) -> None:
         return
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
-        temporary = path.with_name(f".{path.name}.new")
-        handle = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, mode)
-        with open(handle, "wb") as file:
-            file.write(data)
-        os.replace(temporary, path)
+        write_atomically(path, data, mode=mode)
     except OSError as error:
         raise Failed(f"cannot write {path}: {error.strerror}") from error
 

@@ -11,6 +11,7 @@ import click
 
 from pcsx.change.intent import Intent
 from pcsx.shell.core.words import Command
+from pcsx.system.files import write_atomically
 
 if TYPE_CHECKING:
     from pcsx.shell.core.run import Run
@@ -52,22 +53,10 @@ def metrics(run: Run, words: list[str]) -> None:
 
 def _write(path: Path, text: str) -> None:
     """Replace the file *path* atomically, so that a collector never reads a partial file."""
-    import os
-    import tempfile
-
     from pcsx.errors import Failed
 
     try:
-        # Another account may own the directory, so write only a new file, never through a link.
-        handle, temporary = tempfile.mkstemp(".new", f".{path.name}.", path.parent)
-        try:
-            with open(handle, "w", encoding="utf-8") as file:
-                os.fchmod(handle, 0o644)
-                file.write(text)
-            os.replace(temporary, path)
-        except OSError:
-            os.unlink(temporary)
-            raise
+        write_atomically(path, text, mode=0o644, is_durable=False)
     except OSError as error:
         raise Failed(f"cannot write {path}: {error.strerror}") from error
 

@@ -26,6 +26,7 @@ from pcsx.shell.sources import shadows
 from pcsx.shell.sources.file import FileSource
 from pcsx.shell.sources.file_access import open_file
 from pcsx.system.acting_user import acting_user
+from pcsx.system.files import write_atomically
 from pcsx.text.plain_text import command_line
 from pcsx.text.redact import redacted_words
 from pcsx.tools.call import NeedsChild, NeedsDaemon, ToolCall, answer, finished
@@ -192,12 +193,18 @@ class LocalHost:
         """Wait."""
         time.sleep(duration_ms / 1000)
 
+    def _replace(self, path: str, text: str) -> None:
+        try:
+            write_atomically(path, text, mode=0o644, is_durable=False)
+        except OSError as error:
+            raise ToolError(f"cannot write {path}: {error.strerror}", CANNOT_CREATE) from None
+
     def repeat(self, page: Callable[[], str], path: str, every_ms: int, pid_file: str) -> None:
         """Fork a background process that writes *page* to *path* every *every_ms*."""
-        temporary = f"{path}.new"
-        # Create the files now, so that errors reach the caller.
-        for file in filter(None, (temporary, pid_file)):
-            self.write(file, "")
+        # Write the files now, so that errors reach the caller.
+        self._replace(path, page())
+        if pid_file:
+            self.write(pid_file, "")
 
         if pid := os.fork():
             if pid_file:
@@ -211,10 +218,9 @@ class LocalHost:
             for stream in range(3):
                 os.dup2(os.open(os.devnull, os.O_RDWR), stream)
             while True:
-                with contextlib.suppress(OSError, ToolError):  # a full disk may recover
-                    self.write(temporary, page())
-                    os.replace(temporary, path)
                 self.sleep(every_ms)
+                with contextlib.suppress(OSError, ToolError):  # a full disk may recover
+                    self._replace(path, page())
         finally:
             os._exit(ERROR)
 

@@ -20,6 +20,7 @@ import pcsx
 from pcsx.common.lean import dataclass
 from pcsx.common.start_guards import UNITS_DIRECTORY, find_guards
 from pcsx.shell.install import standalone
+from pcsx.system.files import write_atomically
 from pcsx.system.interpreter import python_command
 
 SETTINGS: Final = PurePosixPath("etc/pcsx/pcsx.toml")
@@ -122,10 +123,7 @@ def install(files: list[File], root: Path, command: list[str]) -> list[Path]:
 
         target.parent.mkdir(parents=True, exist_ok=True)
         # A full disk must not leave a node with an empty unit.
-        staged = target.with_name(f".{target.name}.new")
-        staged.write_bytes(data)
-        staged.chmod(0o644)
-        staged.replace(target)
+        write_atomically(target, data, mode=0o644)
         changed.append(target)
 
     if len(command) == 1 and command != [PACKAGED]:

@@ -19,6 +19,7 @@ from pcsx.cib.document import Cib
 from pcsx.cib.state.status import bare
 from pcsx.errors import PcsxError
 from pcsx.shell.base import user_dirs
+from pcsx.system.files import write_atomically
 
 
 class ShellDraft:
@@ -43,20 +44,15 @@ class ShellDraft:
             return
         self._stored = (base.digest, new.digest)
 
-        temporary = self.path.with_suffix(".part")
+        text = json.dumps([base.to_bytes().decode(), new.to_bytes().decode()])
         try:
             self.path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
             self.lock()
-            temporary.touch(mode=0o600)
-            with temporary.open("w", encoding="utf-8") as file:
-                json.dump([base.to_bytes().decode(), new.to_bytes().decode()], file)
-                file.flush()
-                os.fsync(file.fileno())
-            temporary.replace(self.path)
+            write_atomically(self.path, text)
         except OSError as error:
-            text = f"cannot write {self.path}: {error.strerror}"
+            why = f"cannot write {self.path}: {error.strerror}"
             print(
-                f"Warning: the changes will be lost when this shell exits; {text}", file=sys.stderr
+                f"Warning: the changes will be lost when this shell exits; {why}", file=sys.stderr
             )
 
     def read(self) -> tuple[Cib, Cib] | None:
@@ -86,7 +82,7 @@ class ShellDraft:
     def delete(self) -> None:
         """Delete the draft, if this shell has one."""
         if self._lock is not None:
-            for suffix in (".json", ".part", ".lock"):
+            for suffix in (".json", ".lock"):
                 with suppress(OSError):
                     self.path.with_suffix(suffix).unlink()
         self.release()

@@ -22,6 +22,7 @@ from pcsx.shell.base.compression import is_packed
 from pcsx.shell.base.files import read_bytes, xml_of
 from pcsx.shell.sources.cib_file import parse_cib_file
 from pcsx.shell.sources.journal import Journal
+from pcsx.system.files import write_atomically
 
 if TYPE_CHECKING:
     from pcsx.cib.changes.replica import Change
@@ -130,7 +131,7 @@ class FileSource:
                 version = Version(after.version.admin_epoch, epoch, 0)
                 after = after.with_version(version)
                 text = after.to_bytes()
-                _write_atomically(target, text)
+                _replace_file(target, text)
                 self.journal.add(before, after, command)
         except OSError as error:
             raise Failed(f"cannot write {self.path}: {error.strerror}") from error
@@ -201,28 +202,16 @@ def _epoch(cib: Cib) -> int:
     return cib.version.epoch
 
 
-def _write_atomically(target: Path, text: bytes) -> None:
-    """Replace *target* with *text* atomically, keeping its owner and mode."""
-    name = f"{target.parent}/.{target.name}.{os.urandom(6).hex()}"
-    handle = os.open(name, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
+def _replace_file(target: Path, text: bytes) -> None:
+    """Replace *target* with *text* atomically, keeping its mode, and its owner if permitted."""
+    if not target.exists():
+        mask = os.umask(0)  # the only way to read it
+        os.umask(mask)
+        write_atomically(target, text, mode=0o666 & ~mask)
+        return
 
+    old = target.stat()
     try:
-        with os.fdopen(handle, "wb") as file:
-            if target.exists():
-                state = target.stat()
-                os.fchmod(file.fileno(), state.st_mode & 0o7777)
-                if (state.st_uid, state.st_gid) != (os.geteuid(), os.getegid()):
-                    with contextlib.suppress(PermissionError):
-                        os.fchown(file.fileno(), state.st_uid, state.st_gid)
-            else:
-                mask = os.umask(0)  # the only way to read it
-                os.umask(mask)
-                os.fchmod(file.fileno(), 0o666 & ~mask)
-
-            file.write(text)
-            file.flush()
-            os.fsync(file.fileno())
-        os.replace(name, target)
-    except BaseException:
-        Path(name).unlink(missing_ok=True)
-        raise
+        write_atomically(target, text, mode=old.st_mode, owner=(old.st_uid, old.st_gid))
+    except PermissionError:
+        write_atomically(target, text, mode=old.st_mode)

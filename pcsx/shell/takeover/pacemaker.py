@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import tempfile
 import time
 from collections.abc import Collection, Mapping
@@ -19,6 +18,7 @@ from pcsx.shell.foreign.corosync_nodes import nodes_of, read_corosync_conf
 from pcsx.shell.pacemaker.tools import call
 from pcsx.shell.takeover.compare import MAINTENANCE, online_nodes, with_maintenance
 from pcsx.shell.takeover.context import wait_until
+from pcsx.system.files import write_atomically
 from pcsx.system.processes import PACEMAKER, running_services
 
 _SYSTEMD_DIR: Final = "/run/systemd/system"
@@ -95,19 +95,12 @@ def load(cib: Cib) -> None:
 
 
 def _store(cib: Cib) -> None:
-    draft = STORED_CIB.with_name("cib.pcsx")
     try:
-        owner = STORED_CIB.stat()
-        draft.unlink(missing_ok=True)
-        with open(os.open(draft, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as file:
-            os.fchown(file.fileno(), owner.st_uid, owner.st_gid)
-            file.write(cib.to_bytes())
-            file.flush()
-            os.fsync(file.fileno())
+        old = STORED_CIB.stat()
         # Pacemaker accepts a file without a checksum, but replaces one with a wrong checksum by
         # an older backup.
         STORED_CIB.with_name("cib.xml.sig").unlink(missing_ok=True)
-        draft.replace(STORED_CIB)
+        write_atomically(STORED_CIB, cib.to_bytes(), owner=(old.st_uid, old.st_gid))
     except OSError as error:
         raise Failed(f"cannot write {STORED_CIB}: {error.strerror}") from error
 

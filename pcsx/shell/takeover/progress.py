@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 from dataclasses import asdict, field
 from pathlib import Path
 from typing import Final
@@ -12,6 +11,7 @@ from pcsx.cib.document import Cib
 from pcsx.common.lean import dataclass
 from pcsx.errors import Failed
 from pcsx.shell.base.user_dirs import directory
+from pcsx.system.files import write_atomically
 
 _CONFIGURATION: Final = "pacemaker.xml"
 _CARRIED: Final = "carried.xml"
@@ -46,9 +46,7 @@ class TakeoverProgress:
         """Store the progress by an atomic rename."""
         path = _file()
         path.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
-        draft = path.with_suffix(f".{os.getpid()}")
-        draft.write_text(json.dumps(asdict(self)), "utf-8")
-        draft.replace(path)
+        write_atomically(path, json.dumps(asdict(self)), mode=0o644)
 
     def forget(self) -> None:
         """Delete the stored progress, because the takeover has ended."""
@@ -75,11 +73,8 @@ class TakeoverProgress:
 def _keep(name: str, text: bytes) -> Path:
     path = _file().with_name(name)
     path.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
-    draft = path.with_suffix(".new")
-    draft.unlink(missing_ok=True)
-    with open(os.open(draft, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as file:
-        file.write(text)
-    return draft.replace(path)
+    write_atomically(path, text)
+    return path
 
 
 def _kept(name: str) -> Cib:

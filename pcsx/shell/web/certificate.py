@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import ssl
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -13,6 +12,7 @@ from cryptography.hazmat.primitives import hashes
 
 from pcsx.errors import Failed
 from pcsx.system.certificates import generate_certificate
+from pcsx.system.files import write_atomically
 
 LIFETIME_DAYS: Final = 825
 """Lifetime in days; browsers do not accept longer ones."""
@@ -51,11 +51,4 @@ def _expires_soon(pem: bytes, now: datetime) -> bool:
 def write_private(file: Path, data: bytes) -> None:
     """Replace *file* by one with *data* that only this user can read."""
     file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-    new = file.with_suffix(".new")
-    new.unlink(missing_ok=True)
-    handle = os.open(new, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
-    with open(handle, "wb") as out:
-        out.write(data)
-        out.flush()
-        os.fsync(handle)
-    new.replace(file)
+    write_atomically(file, data)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from datetime import UTC, datetime
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -79,9 +80,9 @@ def test_file_does_not_outlive_a_reboot(tmp_path, monkeypatch):
     assert handover_file.read(str(tmp_path)) == ""
 
 
-def test_failed_write_removes_the_outdated_file(tmp_path):
+def test_failed_write_removes_the_outdated_file(tmp_path, monkeypatch):
     handover_file.write(str(tmp_path), "old")
-    (tmp_path / f"{handover_file.NAME}.new").mkdir()
-    with pytest.raises(OSError, match="new"):
+    monkeypatch.setattr("os.rename", Mock(side_effect=OSError("the disk is full")))
+    with pytest.raises(OSError, match="full"):
         handover_file.write(str(tmp_path), "new")
     assert handover_file.read(str(tmp_path)) == ""

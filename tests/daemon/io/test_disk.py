@@ -27,6 +27,7 @@ from pcsx.ring.port import (
     Snapshot,
     SoloIntent,
 )
+from pcsx.system import files
 from tests.daemon.io.disk_support import CONFIG, FOUNDING, Running, app
 
 
@@ -288,11 +289,13 @@ def test_whatever_call_fails_what_was_answered_is_there_and_nothing_is_answered_
         place = tmp_path / f"{number}"
         disk.create(place, FOUNDING)
         faulty = FaultyOs(number, code, lacks)
-        monkeypatch.setattr(disk, "os", faulty)
+        for module in (disk, files):
+            monkeypatch.setattr(module, "os", faulty)
         running = Running(place)
         answers = [running.perform(each)[0] for each in work]
         running.close()
-        monkeypatch.setattr(disk, "os", os)
+        for module in (disk, files):
+            monkeypatch.setattr(module, "os", os)
         done = [isinstance(answer, Persisted) for answer in answers]
         assert done == sorted(done, reverse=True), "something was answered after a failure"
         struck = faulty.struck

@@ -31,7 +31,7 @@ STEPS = {
     "intent": (Persist(3, intents=(SoloIntent(2, 1, 1),)), "wal/00000001.seg"),
     "truncation": (Persist(4, truncate_from=3), "wal/00000001.seg"),
     "segment": (Persist(5, entries=app(3, 3, 2, 70_000)), "wal/00000002.seg"),
-    "snapshot": (Persist(6, snapshot=Snapshot(3, 2, CONFIG, b"s")), "snap/3-2.state.tmp"),
+    "snapshot": (Persist(6, snapshot=Snapshot(3, 2, CONFIG, b"s")), "snap/3-2.state"),
 }
 """Each kind of write, and a file that it must write to."""
 
@@ -66,7 +66,7 @@ def answers(record: str, place: Path) -> dict[str, tuple[set[str], set[str]]]:
         file = "".join(re.findall(r"^\d+<([^>]*)>", words))
         paths = re.findall(r'"([^"]*)"', words)
         if call in WRITES and file.startswith(str(place)):
-            written.add(file)
+            written.add(re.sub(r"/\.([^/]+)\.\w+\.new$", r"/\1", file))  # by its final name
             if "RWF_DSYNC" not in words:
                 unsynced.add(file)
         elif call in SYNCS:

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from pcsx.services.compose.config_stack import Stack
+from pcsx.system.files import write_atomically
 from pcsx.text.typed_json import decode
 
 
@@ -34,9 +35,7 @@ def locate_file(project: str, suffix: str) -> Path:
 
 def write_file(path: Path, text: str) -> None:
     path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-    partial = path.with_name(f"{path.name}.{os.getpid()}")
-    partial.write_text(text)
-    partial.replace(path)
+    write_atomically(path, text, mode=0o644, is_durable=False)
 
 
 def load_record(project: str) -> StackRecord | None:

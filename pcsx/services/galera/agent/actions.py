@@ -22,8 +22,9 @@ from pcsx.services.ocf.call import (
     get_parameter,
     run_action,
 )
-from pcsx.services.ocf.files import read, remove, write
+from pcsx.services.ocf.files import read, remove
 from pcsx.services.ocf.instance_state import InstanceState
+from pcsx.system.files import write_atomically
 
 _DIRECTORIES: Final = ("/etc/mysql/mariadb.conf.d", "/etc/my.cnf.d")
 _TRANSFER_PROGRAMS: Final = {"mariabackup": ("openssl", "socat"), "rsync": ("openssl", "stunnel")}
@@ -88,10 +89,7 @@ def _replace(path: str, text: str, mode: int) -> None:
         return
 
     # A server that starts now must find either file complete and readable.
-    write(f"{path}.next", text)
-    os.chown(f"{path}.next", -1, _find_group())
-    os.chmod(f"{path}.next", mode)
-    os.replace(f"{path}.next", path)
+    write_atomically(path, text, mode=mode, owner=(-1, _find_group()), is_durable=False)
 
 
 def _write_files() -> None:

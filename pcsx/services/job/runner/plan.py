@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 import time
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -11,6 +10,7 @@ from typing import Final, NamedTuple
 from pcsx.services.job.config import runner_unit
 from pcsx.services.job.rules import JobRules, JobSchedule
 from pcsx.services.job.runner.calendar import list_due_times
+from pcsx.system.files import write_atomically
 
 _DIRECTORY: Final = Path("/run/pcsx-jobs")
 """It is not the daemon's directory, because a run outlasts a restart of the daemon."""
@@ -46,19 +46,16 @@ def read_plan(resource: str) -> JobPlan | None:
 def write_plan(plan: JobPlan) -> None:
     """Replace the plan atomically."""
     _DIRECTORY.mkdir(mode=0o700, exist_ok=True)
-    draft = _path(plan.resource, "new")
-    draft.write_text(json.dumps(plan._asdict()))
-    draft.replace(_path(plan.resource, "json"))
+    path = _path(plan.resource, "json")
+    write_atomically(path, json.dumps(plan._asdict()), mode=0o644, is_durable=False)
 
 
 def write_script(resource: str, script: str) -> Path:
     """Replace the job's *script* atomically, and return its file, which only root can read."""
     _DIRECTORY.mkdir(mode=0o700, exist_ok=True)
-    draft = _path(resource, "new")
-    draft.unlink(missing_ok=True)
-    with open(os.open(draft, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as file:
-        file.write(script.encode())
-    return draft.replace(_path(resource, "script"))
+    path = _path(resource, "script")
+    write_atomically(path, script, is_durable=False)
+    return path
 
 
 def remove_plan(resource: str) -> None:

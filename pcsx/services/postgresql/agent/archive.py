@@ -22,6 +22,7 @@ from typing import Final
 
 from pcsx.services.ocf.call import ActionFailed
 from pcsx.services.ocf.files import read, remove, write
+from pcsx.system.files import sync
 
 from .archive_gaps import ARCHIVED_LIST, ArchiveGaps
 from .background import BackgroundJob
@@ -29,7 +30,7 @@ from .evidence import DataEvidence
 from .health import RECHECK_S, age_of
 from .peers import PeerServers
 from .rules import forks_of, lsn_of
-from .server import LocalServer, sync, wait
+from .server import LocalServer, wait
 from .wal import (
     WalPoint,
     format_lsn,

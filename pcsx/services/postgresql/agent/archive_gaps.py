@@ -91,7 +91,7 @@ class ArchiveGaps:
         gaps = []
         damaged = []
         for file in sorted(glob.glob(f"{glob.escape(self._server.state_dir)}/archive-gap*")):
-            if file.endswith(".new"):
+            if file.endswith(".new"):  # release 0.7 could leave such a draft
                 continue
             if match := _GAP.match(read(file)):
                 gaps.append(_Gap(file, lsn_of(match[1]), lsn_of(match[2]), match[3]))

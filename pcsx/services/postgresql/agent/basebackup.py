@@ -16,12 +16,13 @@ from typing import Final
 
 from pcsx.services.ocf.call import ActionFailed
 from pcsx.services.ocf.files import read, write
+from pcsx.system.files import sync
 
 from .evidence import STATE_FILE, parse_state
 from .own_files import copy_own_files
 from .peers import PeerServers
 from .rules import slot_of
-from .server import LocalServer, reason_in, sync
+from .server import LocalServer, reason_in
 
 _STAGE: Final = "pcsx.copy"
 """The staging directory inside a tablespace or WAL directory, which may be a mount point."""

@@ -6,7 +6,8 @@ import os
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
-from pcsx.services.ocf.files import read_exactly, sync
+from pcsx.services.ocf.files import read_exactly
+from pcsx.system.files import write_atomically
 
 from .settings import INCLUDES, parse_line, quoted
 
@@ -32,13 +33,7 @@ def replace_durably(path: str, text: str) -> bool:
     exists = os.path.exists(path)
     if exists and read_exactly(path) == text:
         return False
-    with open(os.open(f"{path}.new", os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as file:
-        file.write(os.fsencode(text))
-        if exists:
-            os.fchmod(file.fileno(), os.stat(path).st_mode)
-    sync(f"{path}.new")
-    os.replace(f"{path}.new", path)
-    sync(os.path.dirname(path))
+    write_atomically(path, os.fsencode(text), mode=os.stat(path).st_mode if exists else 0o600)
     return True
 
 

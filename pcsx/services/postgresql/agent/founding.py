@@ -13,6 +13,7 @@ import signal
 
 from pcsx.services.ocf.call import NOT_INSTALLED, ActionFailed, as_caller, get_parameter
 from pcsx.services.ocf.files import read
+from pcsx.system.files import sync
 
 from .adoption import RECOVERY_LEFTOVERS, adoption_error
 from .cluster import Cluster
@@ -22,7 +23,7 @@ from .networks import find_routed_networks
 from .parameters import VERSION_MIN
 from .role import create_role
 from .rules import NO_NODES, DatabaseRecord
-from .server import CREATED, LocalServer, sync, wait
+from .server import CREATED, LocalServer, wait
 from .settings import parse_file, unmet_requirement
 
 

@@ -12,7 +12,8 @@ import re
 import shutil
 from typing import Final
 
-from pcsx.services.ocf.files import remove, sync
+from pcsx.services.ocf.files import remove
+from pcsx.system.files import sync
 
 from .archive_gaps import ARCHIVED_LIST, ARCHIVER_PROGRESS
 from .server import LocalServer

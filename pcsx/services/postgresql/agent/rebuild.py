@@ -18,6 +18,7 @@ from pcsx.common.health import AgentHealth, Condition, warning
 from pcsx.services.ocf.call import ActionFailed
 from pcsx.services.ocf.files import read, remove, write
 from pcsx.services.postgresql.agent.basebackup import OutOfSpace
+from pcsx.system.files import sync
 
 from .archive import WalArchive
 from .background import BackgroundJob
@@ -28,7 +29,7 @@ from .health import age_of
 from .own_files import put_back, set_aside
 from .peers import PeerServers
 from .rules import WalPosition
-from .server import OPEN_S, LocalServer, sync
+from .server import OPEN_S, LocalServer
 from .wal import WalPoint, format_lsn, is_segment, parse_segment, split_by_timeline
 
 RETRY_S: Final = 20

@@ -13,13 +13,14 @@ from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
 
 from pcsx.services.ocf.call import ActionFailed, get_parameter
-from pcsx.services.ocf.files import read, read_exactly, remove, sync
+from pcsx.services.ocf.files import read, read_exactly, remove
 from pcsx.services.ocf.handover import (
     VERIFY_S,
     HandoverMarker,
     ReleasedServer,
 )
 from pcsx.services.ocf.server_unit import service_of
+from pcsx.system.files import sync
 
 from .access import ACCESS_QUERY, judge_access
 from .archive import ARCHIVE_SLOT, has_inherited_wal

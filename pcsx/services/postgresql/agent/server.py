@@ -18,9 +18,9 @@ from typing import Final
 
 from pcsx.services.ocf.call import NOT_INSTALLED, ActionFailed
 from pcsx.services.ocf.files import read, remove, write
-from pcsx.services.ocf.files import sync as sync
 from pcsx.services.ocf.kill import kill_processes
 from pcsx.services.ocf.server_unit import ServerUnit
+from pcsx.system.files import write_atomically
 
 from .configuration import ServerConfiguration
 from .parameters import ROLE, Parameters
@@ -303,8 +303,7 @@ class LocalServer:
 
     def mark(self, name: str, text: str = "") -> None:
         """Write the marker file *name* durably."""
-        write(f"{self.state_dir}/{name}", text)
-        sync(f"{self.state_dir}/{name}", self.state_dir)
+        write_atomically(f"{self.state_dir}/{name}", text)
 
     def unmark(self, *names: str) -> None:
         """Remove the marker files *names*, if they exist."""
@@ -315,8 +314,9 @@ class LocalServer:
         """Make a promotion skip *timelines*. It takes the first one without a history file."""
         for timeline in timelines:
             if not os.path.exists(file := f"{self.data}/pg_wal/{timeline:08X}.history"):
-                write(file, "# Written by pcsx: another node may have begun this timeline.\n")
-                sync(file, os.path.dirname(file))
+                write_atomically(
+                    file, "# Written by pcsx: another node may have begun this timeline.\n"
+                )
 
     def _forget_unused_timelines(self) -> None:
         """Remove the history files of timelines without local WAL. A replica fetches them again."""
@@ -469,8 +469,7 @@ class LocalServer:
 
     def mark_as_standby(self) -> None:
         """Make sure that the server's next start is as a standby."""
-        write(f"{self.data}/standby.signal", "")
-        sync(f"{self.data}/standby.signal", self.data)
+        write_atomically(f"{self.data}/standby.signal", "")
 
     def start(
         self,

@@ -15,7 +15,8 @@ import shutil
 from collections.abc import Mapping
 from typing import Final
 
-from pcsx.services.ocf.files import read, remove, sync
+from pcsx.services.ocf.files import read, remove
+from pcsx.system.files import sync
 from pcsx.text.released_texts import UNLOGGED_SCRIPT_HEADER
 
 from .config_files import replace_durably

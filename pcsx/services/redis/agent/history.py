@@ -14,7 +14,8 @@ import re
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from pcsx.services.ocf.files import read, sync
+from pcsx.services.ocf.files import read
+from pcsx.system.files import sync
 
 from .client import Info
 from .election import DataCopy

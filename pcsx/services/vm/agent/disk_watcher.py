@@ -17,6 +17,7 @@ import time
 from typing import IO, TYPE_CHECKING, Final, NamedTuple
 
 from pcsx.services.ocf.call import ActionFailed
+from pcsx.system.files import write_atomically
 
 from .cluster import state_directory
 from .disks import follow_disks, try_lock
@@ -54,9 +55,7 @@ def watch_guest(guest: LocalGuest) -> None:
     watched = WatchedGuest(parameters.resource, parameters.uuid, parameters.hypervisor, status_file)
     with contextlib.suppress(OSError):  # a full disk must not fail a monitor
         if _read_registration(path) != watched:
-            with open(f"{path}.new", "w") as file:
-                json.dump(watched, file)
-            os.replace(f"{path}.new", path)
+            write_atomically(path, json.dumps(watched), mode=0o644, is_durable=False)
         with _open_lock() as lock:
             is_missing = try_lock(lock)
         if is_missing:

@@ -19,10 +19,11 @@ from collections.abc import Iterator
 from typing import Final, NamedTuple, TypedDict
 
 from pcsx.services.ocf.call import ActionFailed
-from pcsx.services.ocf.files import read, remove, sync, write
+from pcsx.services.ocf.files import read, remove
 from pcsx.services.volume.decisions import LocalCopy
 from pcsx.services.volume.record import VolumeRecord, parse_record
 from pcsx.services.volume.settings import STORAGE_DIRECTORY, VolumeSettings, storage_directory
+from pcsx.system.files import sync, write_atomically
 from pcsx.text.typed_json import decode
 
 from .programs import run
@@ -175,11 +176,7 @@ class Backing:
             os.close(descriptor)
 
     def _write_identity(self, identity: _CopyJson) -> None:
-        draft = f"{self._identity}.draft"
-        write(draft, json.dumps(identity))
-        sync(draft)
-        os.replace(draft, self._identity)
-        sync(self._directory)
+        write_atomically(self._identity, json.dumps(identity))
 
     def attach(self) -> Disks:
         """Return the block devices of the copy, after setting up any that are missing."""

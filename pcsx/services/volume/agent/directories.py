@@ -18,9 +18,10 @@ from pathlib import PurePosixPath
 from typing import Final
 
 from pcsx.services.ocf.call import ActionFailed
-from pcsx.services.ocf.files import read_exactly, sync
+from pcsx.services.ocf.files import read_exactly
 from pcsx.services.volume.agent.processes import describe_process, find_writers
 from pcsx.services.volume.agent.seals import place_seal, read_seal, set_aside
+from pcsx.system.files import sync
 
 WRITERS_WAIT_S: Final = 30.0
 """How long the programs that write to a directory get to exit before it is copied."""

@@ -14,11 +14,11 @@ from collections.abc import Callable
 from typing import Final
 
 from pcsx.services.ocf.call import ActionFailed, get_parameter
-from pcsx.services.ocf.files import sync
 from pcsx.services.volume.agent.directories import copy_tree, is_mounted
 from pcsx.services.volume.agent.processes import describe_process, find_writers
 from pcsx.services.volume.agent.seals import read_seal, set_aside, unseal
 from pcsx.services.volume.settings import mount_root
+from pcsx.system.files import sync
 
 
 def copy_out(root: str, directories: list[str]) -> None:

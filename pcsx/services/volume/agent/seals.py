@@ -16,7 +16,8 @@ from itertools import count
 from typing import Final
 
 from pcsx.services.ocf.call import ActionFailed
-from pcsx.services.ocf.files import read, remove, sync
+from pcsx.services.ocf.files import read, remove
+from pcsx.system.files import sync
 
 MARKER: Final = "DATA-IS-ON-A-PCSX-VOLUME"
 ORIGINAL_SUFFIX: Final = ".before-pcsx"

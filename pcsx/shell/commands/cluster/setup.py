@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import socket
 import uuid
 from collections.abc import Iterator
@@ -17,6 +16,7 @@ from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import IGNORED, CommandGroup
 from pcsx.shell.foreign import corosync_conf
+from pcsx.system.files import write_atomically
 
 KEYWORDS: Final = ("transport", "totem", "quorum")
 IN_TRANSPORT: Final = ("link", "compression", "crypto")
@@ -201,15 +201,9 @@ def write_conf(path: Path, text: str, *, overwrite: bool) -> None:
     """Write *text* to *path* atomically. Replace an existing file only if *overwrite*."""
     if path.exists() and not overwrite:
         raise Failed(f"{path} already exists, use --overwrite to overwrite")
-    temporary = path.with_name(f".{path.name}.{os.getpid()}")
     try:
-        with temporary.open("w", encoding="utf-8") as file:
-            file.write(text)
-            file.flush()
-            os.fsync(file.fileno())
-        temporary.replace(path)
+        write_atomically(path, text, mode=0o644)
     except OSError as error:
-        temporary.unlink(missing_ok=True)
         raise Failed(f"cannot write {path}: {error.strerror}") from error
 
 
