@@ -669,3 +669,18 @@ def test_files_are_replaced_only_by_write_atomically():
         and _WRITES_A_FILE.search(ast.unparse(function))
     }
     assert renaming == OWN_RENAMES.keys()
+
+
+STANDALONE_SCRIPTS = {"pcsx.agents.bundled.fence_pcsx_demo", "pcsx.agents.bundled.http"}
+"""These import nothing from pcsx, so they have their own copies."""
+
+
+def test_process_states_have_one_reader():
+    readers = count_by_module(re.compile(r"""/stat["']|, "stat"\)"""))
+    assert readers.keys() - STANDALONE_SCRIPTS == {"pcsx.system.process_state"}
+
+
+def test_mount_tables_have_one_reader():
+    readers = count_by_module(re.compile(r"""/mountinfo["']|\[0-7\]\{3\}|\\\\040"""))
+    assert readers.keys() == {"pcsx.system.mounts", "pcsx.text.mount_table"}
+    assert not count_by_module(re.compile(r'(?m)^(?!.*parse_mounts\().*/mounts"'))

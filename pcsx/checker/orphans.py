@@ -20,6 +20,9 @@ from typing import Final
 
 from pcsx.checker.lookup import Resolver
 from pcsx.system.own_address import own_address
+from pcsx.system.process_state import (
+    parent_of,
+)
 
 STOP_S: Final = 600
 """Maximum time to wait for the resource to stop."""
@@ -73,7 +76,7 @@ class Workers:
         self._sockets = _listening_at(port)
         pids = [int(name) for name in os.listdir("/proc") if name.isdigit() and self._sockets]
         holders = {pid for pid in pids if _holds_any(pid, self._sockets)}
-        self._parents = {pid: parent for pid in holders if (parent := _parent_of(pid)) in holders}
+        self._parents = {pid: parent for pid in holders if (parent := parent_of(pid)) in holders}
 
     def end_when_orphaned(self) -> None:
         """Wait until the stop kills their parent, then kill those that still hold the socket."""
@@ -83,7 +86,7 @@ class Workers:
             # A parent that exits before the stop, or survives it, does not belong to the resource.
             is_last_poll = self._stop.is_over
             time.sleep(_POLL_S)
-            orphans = [pid for pid, parent in self._parents.items() if _parent_of(pid) != parent]
+            orphans = [pid for pid, parent in self._parents.items() if parent_of(pid) != parent]
             self._stop.poll()
             for pid in orphans:
                 del self._parents[pid]
@@ -145,11 +148,3 @@ def _decode_address(digits: str) -> _Address:
     words = [int(digits[offset : offset + 8], 16) for offset in range(0, len(digits), 8)]
     address = ipaddress.ip_address(struct.pack(f"={len(words)}I", *words))
     return getattr(address, "ipv4_mapped", None) or address
-
-
-def _parent_of(pid: int) -> int:
-    """Return the pid of the parent of *pid*, or 0 if the process has exited."""
-    try:
-        return int(Path(f"/proc/{pid}/stat").read_bytes().rpartition(b") ")[2].split()[1])
-    except (OSError, IndexError):
-        return 0

@@ -18,6 +18,9 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from typing import Final, NoReturn
 
 from pcsx.errors import Failed
+from pcsx.system.process_state import (
+    list_processes,
+)
 
 GRACE_S: Final = 5.0
 """Time from SIGTERM to SIGKILL while the lock is held, in seconds."""
@@ -143,12 +146,10 @@ def _descendants() -> dict[int, int]:
     """Return the session of each running descendant of this process, by process id."""
     children: dict[int, list[int]] = {}
     sessions = {}
-    for pid in map(int, filter(str.isdecimal, os.listdir("/proc"))):
-        with contextlib.suppress(OSError, ValueError), open(f"/proc/{pid}/stat", "rb") as file:
-            state, parent, _, session, *_ = file.read().rpartition(b")")[2].split()
-            children.setdefault(int(parent), []).append(pid)
-            if state != b"Z":
-                sessions[pid] = int(session)
+    for process in list_processes(with_zombies=True):
+        children.setdefault(process.parent, []).append(process.pid)
+        if process.is_alive:
+            sessions[process.pid] = process.session
     process_tree = [os.getpid()]
     for pid in process_tree:  # it grows by the children of each process
         process_tree += children.pop(pid, ())

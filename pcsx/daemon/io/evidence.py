@@ -9,20 +9,14 @@ import os
 from pathlib import Path
 from typing import Final
 
-from pcsx.common.lean import dataclass
+from pcsx.system.process_state import (
+    ProcessState,
+    list_processes,
+)
 
 PROCESSES_MAX: Final = 40
 FILES_MAX: Final = 16
 COMMAND_MAX: Final = 160
-
-
-@dataclass(frozen=True, slots=True)
-class _Process:
-    pid: int
-    parent: int
-    group: int
-    state: str
-    name: str
 
 
 _STATES: Final = {
@@ -39,7 +33,7 @@ _STATES: Final = {
 
 def evidence_of(group: int) -> str:
     """Describe the processes in the process group *group* and all their descendants."""
-    processes = _list_processes()
+    processes = {process.pid: process for process in list_processes(with_zombies=True)}
     pids = {pid for pid, process in processes.items() if process.group == group}
     has_grown = True
     while has_grown:
@@ -54,7 +48,7 @@ def evidence_of(group: int) -> str:
 
 
 def _describe(
-    pid: int, depth: int, processes: dict[int, _Process], pids: set[int], lines: list[str]
+    pid: int, depth: int, processes: dict[int, ProcessState], pids: set[int], lines: list[str]
 ) -> None:
     if sum(not line.lstrip().startswith(("waiting", "open")) for line in lines) >= PROCESSES_MAX:
         return
@@ -74,21 +68,6 @@ def _describe(
         lines.append(f"{indent}  open files: {', '.join(files)}")
     for child in sorted(child for child in pids if processes[child].parent == pid):
         _describe(child, depth + 1, processes, pids, lines)
-
-
-def _list_processes() -> dict[int, _Process]:
-    processes: dict[int, _Process] = {}
-    for name in os.listdir("/proc"):
-        if not name.isdigit():
-            continue
-        before, _, after = _read(int(name), "stat").rpartition(")")
-        fields = after.split()
-        if len(fields) > 3:
-            command_name = before.partition("(")[2]
-            processes[int(name)] = _Process(
-                int(name), int(fields[1]), int(fields[2]), fields[0], command_name
-            )
-    return processes
 
 
 def _printable(name: str) -> str:

@@ -28,11 +28,12 @@ from pcsx.errors import PcsxError
 from pcsx.readiness.local_data import can_hold, is_data_dispensable, list_directories
 from pcsx.readiness.machine import data_files
 from pcsx.readiness.machine.config_sources import sources_by_name
-from pcsx.readiness.machine.data_files import FileSystems, parse_mounts
+from pcsx.readiness.machine.data_files import FileSystems
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import is_within
 from pcsx.readiness.start_checks import Activity, LocalDataFiles, StartCheck, WatchedProgram
 from pcsx.services import checks as agents
+from pcsx.text.mount_table import parse_mounts
 
 PROCESSES_MAX: Final = 32
 DESCRIPTORS_MAX: Final = 1024

@@ -15,14 +15,15 @@ from collections.abc import Iterator, Mapping
 from typing import Final
 
 from pcsx.system.machine_boot import machine_boot
+from pcsx.system.process_state import (
+    ProcessState,
+    list_processes,
+    read_process,
+    start_time_of,
+)
 
 PLACE: Final = "operations"
 """The name of the records' directory in the run directory."""
-_STATE = 0
-_GROUP = 2
-_SESSION = 3
-_START = 19
-"""Positions in the result of `_stat`."""
 
 
 class GroupRecords:
@@ -31,12 +32,14 @@ class GroupRecords:
     def __init__(self, directory: str) -> None:
         self._directory = directory
         brain = os.getpid()
-        self._owner = f"{_pid_scope()}_{os.getsid(0)}_{brain}_{start_of(brain)}"
+        self._owner = f"{_pid_scope()}_{os.getsid(0)}_{brain}_{start_time_of(brain)}"
         self._files: dict[int, str] = {}
 
     def add(self, group: int) -> None:
         """Record *group*. If that fails, the operation continues without the record."""
-        file = self._files[group] = f"{self._directory}/{self._owner}_{group}_{start_of(group)}"
+        file = self._files[group] = (
+            f"{self._directory}/{self._owner}_{group}_{start_time_of(group)}"
+        )
         with contextlib.suppress(OSError):
             os.makedirs(self._directory, mode=0o700, exist_ok=True)
             os.close(os.open(file, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC, 0o600))
@@ -65,7 +68,7 @@ def end_recorded(directory: str, wait_s: float) -> bool:
                 if machine == _pid_scope() and _is_same_process(brain, brain_start):
                     continue  # it belongs to a running daemon, so this one will refuse to start
                 stale.append(name)
-                sessions = {fields[_SESSION] for fields in _members(int(group))}
+                sessions = {str(process.session) for process in _members(int(group))}
                 if machine == _pid_scope() and sessions == {session}:
                     groups[int(group)] = start
 
@@ -95,7 +98,7 @@ def kill_group(group: int, started: str) -> bool:
     If the process with the group's id has a different start time, the group is gone: the kernel
     does not reuse the id of a group that still has processes.
     """
-    current_start = start_of(group)
+    current_start = start_time_of(group)
     if current_start and current_start != started:
         return False
     try:
@@ -107,37 +110,13 @@ def kill_group(group: int, started: str) -> bool:
     return any(_members(group))
 
 
-def start_of(pid: int) -> str:
-    """Return the start time of the process *pid*, as the kernel writes it, or ""."""
-    fields = _stat(str(pid))
-    return fields[_START] if fields else ""
-
-
 def _is_same_process(pid: str, start: str) -> bool:
-    fields = _stat(pid)
-    return _is_running(fields) and fields[_START] == start
+    process = read_process(pid)
+    return process is not None and process.is_alive and process.start_time == start
 
 
-def _members(group: int) -> Iterator[list[str]]:
-    """Yield the result of `_stat` for each process in *group* that is not a zombie."""
-    for pid in filter(str.isdigit, os.listdir("/proc")):
-        fields = _stat(pid)
-        if _is_running(fields) and fields[_GROUP] == str(group):
-            yield fields
-
-
-def _is_running(fields: list[str]) -> bool:
-    return bool(fields) and fields[_STATE] not in ("Z", "X")
-
-
-def _stat(pid: str) -> list[str]:
-    """Return the fields after the name in a process's stat file; none if it does not exist."""
-    try:
-        with open(f"/proc/{pid}/stat", errors="replace") as file:
-            fields = file.read().rpartition(")")[2].split()
-    except OSError:
-        return []
-    return fields if len(fields) > _START else []
+def _members(group: int) -> Iterator[ProcessState]:
+    return (process for process in list_processes() if process.group == group)
 
 
 def _pid_scope() -> str:

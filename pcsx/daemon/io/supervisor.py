@@ -33,12 +33,15 @@ from typing import Final, NoReturn
 from pcsx.common.lean import dataclass
 from pcsx.daemon.io import faults, frame_socket, journal, panic
 from pcsx.daemon.io.datagrams import Sender
-from pcsx.daemon.io.process_groups import GroupRecords, end_groups, end_recorded, start_of
+from pcsx.daemon.io.process_groups import GroupRecords, end_groups, end_recorded
 from pcsx.daemon.state import crash_records
 from pcsx.daemon.state.crash_records import Crash
 from pcsx.ring.codec import Malformed
 from pcsx.ring.port import Priority
 from pcsx.ring.transport.death_notice import DEATH_NOTICES, seal_death_notice
+from pcsx.system.process_state import (
+    start_time_of,
+)
 from pcsx.system.realtime import die_with_parent
 
 EXIT_CANNOT_RUN: Final = 2
@@ -381,7 +384,7 @@ def _read_messages(boot: _Boot, source: socket.socket) -> bool:
             continue
         group = int(message[1:])
         if message[:1] == b"+":
-            boot.group_starts[group] = start_of(group)
+            boot.group_starts[group] = start_time_of(group)
         else:
             boot.group_starts.pop(group, None)
 

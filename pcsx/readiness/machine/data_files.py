@@ -6,11 +6,11 @@ These rules see only names and mount tables. `daemon/io/local_data.py` searches 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
 from pathlib import PurePosixPath
 from typing import Final, NamedTuple
 
 from pcsx.readiness.machine.needs import is_within
+from pcsx.text.mount_table import Mount
 
 _VOLATILE_DIRECTORIES: Final = re.compile(
     r"/(run|tmp|dev|proc|sys|var/(run|lock|tmp|log|cache|crash|lib/systemd))(/|$)"
@@ -42,25 +42,6 @@ _SHARED_TYPES: Final = re.compile(
     r"|fuse\.(ceph.*|glusterfs|juicefs|mfs|rclone|s3fs|seaweedfs|sshfs)"
 )
 _MEMORY_TYPES: Final = ("tmpfs", "ramfs", "hugetlbfs")
-
-
-class Mount(NamedTuple):
-    """A line of `/proc/self/mounts` or `/etc/fstab`."""
-
-    source: str
-    point: str
-    type: str
-    options: str
-
-
-def parse_mounts(lines: Iterable[str]) -> list[Mount]:
-    """Return the entries of a mount table, in their order."""
-    mounts = []
-    for columns in map(str.split, lines):
-        if len(columns) >= 4:
-            point = re.sub(r"\\([0-7]{3})", lambda escape: chr(int(escape[1], 8)), columns[1])
-            mounts.append(Mount(columns[0], point.rstrip("/") or "/", columns[2], columns[3]))
-    return mounts
 
 
 class FileSystems(NamedTuple):

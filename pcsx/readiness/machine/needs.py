@@ -18,6 +18,7 @@ from typing import Final, NamedTuple
 from pcsx.common.start_guards import guard_path
 from pcsx.common.unit_names import unit_of
 from pcsx.readiness.machine.facts import DEBIAN, RED_HAT, SUSE, InterfaceAddress, MachineFacts
+from pcsx.text.mount_table import parse_mounts
 
 _INSTALL_COMMANDS: Final = {DEBIAN: "apt install", RED_HAT: "dnf install", SUSE: "zypper install"}
 
@@ -307,8 +308,8 @@ def no_other_mount(node: MachineFacts, directory: str, device: str) -> Iterator[
     real = node.real_path(directory)
     if node.mount_of(directory) != real:
         return
-    mounts = map(str.split, node.lines("/proc/self/mounts"))
-    sources = [source for source, point, *_ in mounts if point.replace("\\040", " ") == real]
+    mounts = parse_mounts(node.lines("/proc/self/mounts"))
+    sources = [mount.source for mount in mounts if mount.point == real]
     if not sources or node.real_path(sources[-1]) == node.real_path(device):
         return
     # With multipath or Btrfs, several devices lead to the same file system.

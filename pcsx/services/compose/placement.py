@@ -8,12 +8,13 @@ from enum import Enum, auto
 from typing import Final, NamedTuple
 
 from pcsx.errors import Finding
-from pcsx.readiness.machine.data_files import FileSystems, parse_mounts
+from pcsx.readiness.machine.data_files import FileSystems
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import is_within
 from pcsx.services.compose.config_stack import Stack, StackMount, may_be_data
 from pcsx.services.compose.stack_facts import is_nodes_own, is_system_path, list_data_mounts
 from pcsx.services.volume.paths import find_unsuitable
+from pcsx.text.mount_table import parse_mounts
 
 _ENGINE_STORAGE: Final = re.compile(
     r"/var/lib/(docker/(containers|image|overlay2|volumes)|containers/storage|containerd)(/.*)?"

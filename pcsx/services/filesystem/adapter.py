@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import os
-import re
-from pathlib import Path
 
 from pcsx.common.health import AgentHealth, Condition, critical, warning
 from pcsx.services.filesystem.probe import WriteState, probe_writes
 from pcsx.services.ocf.instance import ObservedInstance
+from pcsx.system.mounts import list_mount_points
 
 
 def observe(instance: ObservedInstance) -> AgentHealth:
@@ -36,8 +35,4 @@ def observe(instance: ObservedInstance) -> AgentHealth:
 
 def _is_mount_point(directory: str) -> bool:
     """Look *directory* up in the mount table, because even `stat` fails on a dead XFS."""
-    escaped = re.sub(
-        r"[ \t\n\\]", lambda char: f"\\{ord(char[0]):03o}", os.path.realpath(directory)
-    )
-    table = os.fsdecode(Path("/proc/self/mounts").read_bytes())
-    return any(line.split(" ")[1] == escaped for line in table.split("\n") if line)
+    return os.path.realpath(directory) in list_mount_points()

@@ -9,7 +9,7 @@ from typing import Final
 
 from pcsx.catalog.job import JOB_AGENT
 from pcsx.readiness.machine import needs
-from pcsx.readiness.machine.data_files import FileSystems, parse_mounts
+from pcsx.readiness.machine.data_files import FileSystems
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
 from pcsx.readiness.machine.service_checks import ServiceChecks, ServiceInputs, check_settings
@@ -18,6 +18,7 @@ from pcsx.readiness.start_checks import StartCheck
 from pcsx.services.app.readiness import unmet_by_application
 from pcsx.services.compose.launchers import list_commands, read_unit
 from pcsx.services.job.config import Job, TimerSettings, command_unit, first_command_of
+from pcsx.text.mount_table import parse_mounts
 
 _PATH: Final = re.compile(r"""(?<![^\s"'=>])/[\w./@+-]+""")
 """An absolute path that is not part of a URL, or on another host."""

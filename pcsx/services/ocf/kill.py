@@ -12,29 +12,19 @@ import fcntl
 import os
 import signal
 import time
-from collections.abc import Callable, Iterable, Iterator
-from typing import Final, NamedTuple, NoReturn
+from collections.abc import Callable, Iterable
+from typing import Final, NoReturn
 
 from pcsx.services.ocf.call import FAILED, OK, ActionFailed, print_exit_reason
-from pcsx.services.ocf.files import read_exactly
+from pcsx.system.process_state import (
+    list_processes,
+)
 
 KILL_S: Final = 10
 """After this time a kill fails. It is longer than a watchdog waits, so it never gives up early."""
 CLEANUP_S: Final = 15
 """The agent's next call waits for the cleanup, and must not time out because of that."""
 POLL_S: Final = 0.02
-
-_PF_EXITING: Final = 4
-
-
-class ProcessState(NamedTuple):
-    """A process of which at least one thread has not exited."""
-
-    pid: int
-    name: str
-    group: int
-    is_exiting: bool
-    """Whether its first thread has begun to exit. It then loses its command line and its files."""
 
 
 def run_killable(action: str, perform: Callable[[str], int], kill: Callable[[], None]) -> int:
@@ -107,25 +97,6 @@ def _clean_up(perform: Callable[[str], int]) -> NoReturn:
         perform("stop")
     finally:
         os._exit(0)
-
-
-def list_processes() -> Iterator[ProcessState]:
-    """Yield all processes that have not exited. This never waits for one that is blocked."""
-    for pid in filter(str.isdecimal, os.listdir("/proc")):
-        try:
-            head, _, tail = read_exactly(f"/proc/{pid}/stat").rpartition(")")
-        except ProcessLookupError:
-            continue
-
-        # These are the fields of proc_pid_stat(5), from the state on.
-        if not (fields := tail.split()):
-            continue
-        state, group, flags, threads = fields[0], fields[2], fields[6], fields[17]
-
-        # A zombie's other threads may still be writing.
-        if state not in ("Z", "X") or int(threads) > 1:
-            is_exiting = bool(int(flags) & _PF_EXITING)
-            yield ProcessState(int(pid), head.partition("(")[2], int(group), is_exiting)
 
 
 def kill_processes(find: Callable[[], Iterable[int]]) -> None:

@@ -17,6 +17,9 @@ from typing import Final
 
 from pcsx.services.ocf.call import ActionFailed, as_caller
 from pcsx.services.ocf.files import read, remove, write
+from pcsx.system.process_state import (
+    parent_of,
+)
 
 _RUNTIME_UNITS: Final = "/run/systemd/system"
 _DROP_IN: Final = "zz-pcsx-adoption.conf"
@@ -114,8 +117,9 @@ class ServerUnit:
             return f"systemd does not say whether {service} controls the server"
 
         if not self.of_process(pid):
-            parent = "".join(_read_proc(pid, "stat").rpartition(")")[2].split()[1:2])
-            if properties.get("MainPID") != parent:
+            with as_caller():
+                parent = parent_of(pid)
+            if not parent or properties.get("MainPID") != str(parent):
                 return ""
             return (
                 f"a program in {service} supervises the server, and could restart it. Run the "

@@ -8,12 +8,13 @@ from typing import Final
 
 from pcsx.errors import Failed
 from pcsx.readiness.machine import needs
-from pcsx.readiness.machine.data_files import FileSystems, parse_mounts
+from pcsx.readiness.machine.data_files import FileSystems
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet, is_within
 from pcsx.services.volume.agent.inspection import InspectionRequest, NodeInspection
 from pcsx.services.volume.configured import format_size
 from pcsx.services.volume.settings import STORAGE_DIRECTORY, VolumeSettings
+from pcsx.text.mount_table import parse_mounts
 from pcsx.text.typed_json import decode
 
 HEADROOM_BYTES: Final = 128 << 20

@@ -16,6 +16,9 @@ from typing import TYPE_CHECKING, Final
 from pcsx.errors import Failed, Finding, NotSupported, Refused, unknown
 from pcsx.shell.base import user_dirs
 from pcsx.shell.base.called import is_called
+from pcsx.system.process_state import (
+    start_time_of,
+)
 
 if TYPE_CHECKING:
     from pcsx.cib.document import Cib
@@ -105,7 +108,7 @@ def use(name: str) -> None:
         return
     existing(name)
     try:
-        marker.write_text(f"{_process_start_time(os.getppid())} {name}")
+        marker.write_text(f"{start_time_of(os.getppid())} {name}")
     except OSError as error:
         raise Failed(f"cannot write {marker}: {error.strerror}") from error
 
@@ -118,7 +121,7 @@ def in_use() -> str:
         start, _, name = _marker().read_text().partition(" ")
     except OSError:
         return ""
-    return name if start == _process_start_time(os.getppid()) else ""
+    return name if start == start_time_of(os.getppid()) else ""
 
 
 def file_in_use(name: str = "", *, ignores_copies: bool = False) -> str | None:
@@ -161,12 +164,3 @@ def _find_shadow_file(name: str) -> Path:
 
 def _marker() -> Path:
     return user_dirs.directory("copies") / f"use-{os.getppid()}"
-
-
-def _process_start_time(pid: int) -> str:
-    """Return the start time of process *pid*, to recognise a reused process id."""
-    try:
-        # `starttime` is field 22, and the text after the process's name begins with field 3.
-        return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[19]
-    except (OSError, IndexError):
-        return "?"

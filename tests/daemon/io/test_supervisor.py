@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from pcsx.daemon.io import faults
-from pcsx.daemon.io.process_groups import GroupRecords, end_recorded, kill_group, start_of
+from pcsx.daemon.io.process_groups import GroupRecords, end_recorded, kill_group
 from pcsx.daemon.io.supervisor import (
     EXIT_BUG,
     EXIT_CANNOT_RUN,
@@ -29,6 +29,9 @@ from pcsx.ring.config import Address
 from pcsx.ring.transport.death_notice import DEATH_NOTICES, open_death_notice
 from pcsx.ring.transport.frames import Boot
 from pcsx.ring.transport.heart_port import DeathNotice, StoreDeathNotices
+from pcsx.system.process_state import (
+    start_time_of,
+)
 from tests.waiting import until
 
 KEY = bytes(range(32))
@@ -415,8 +418,8 @@ def test_a_group_whose_number_went_to_somebody_else_is_left_alone() -> None:
     try:
         assert not kill_group(stranger, "1")
         assert is_there(stranger)
-        assert start_of(stranger) not in ("", "1")
-        kill_group(stranger, start_of(stranger))
+        assert start_time_of(stranger) not in ("", "1")
+        kill_group(stranger, start_time_of(stranger))
         wait_for(lambda: not is_there(stranger))
     finally:
         os.waitpid(stranger, 0)
@@ -425,7 +428,7 @@ def test_a_group_whose_number_went_to_somebody_else_is_left_alone() -> None:
 def test_a_group_whose_leader_is_gone_is_ended_all_the_same() -> None:
     leader = os.posix_spawn("/bin/true", ["true"], {}, setpgroup=0)
     member = spawn(leader)
-    started = start_of(leader)
+    started = start_time_of(leader)
     os.waitpid(leader, 0)
     kill_group(leader, started)
     wait_for(lambda: not is_there(member))

@@ -2,7 +2,8 @@
 
 import pytest
 
-from pcsx.readiness.machine.data_files import FileSystems, is_data, is_searchable, parse_mounts
+from pcsx.readiness.machine.data_files import FileSystems, is_data, is_searchable
+from pcsx.text.mount_table import parse_mounts
 
 MOUNTS = parse_mounts(
     [

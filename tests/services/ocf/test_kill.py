@@ -11,6 +11,9 @@ import pytest
 
 from pcsx.services.ocf import kill
 from pcsx.services.ocf.call import FAILED, OK, ActionFailed
+from pcsx.system.process_state import (
+    list_processes,
+)
 from tests.waiting import until
 
 AGENT = """
@@ -109,7 +112,7 @@ def test_process_is_killed_with_its_group():
     with subprocess.Popen(["sh", "-c", script], stdout=subprocess.PIPE, process_group=0) as leader:
         member = int(leader.stdout.readline())
         kill.kill_processes(lambda: [leader.pid])
-        assert not {leader.pid, member} & {process.pid for process in kill.list_processes()}
+        assert not {leader.pid, member} & {process.pid for process in list_processes()}
 
 
 def test_process_that_does_not_exit_fails_the_kill_even_if_the_search_loses_it(monkeypatch):

@@ -12,6 +12,9 @@ from typing import Final
 
 from pcsx.common.health import AgentHealth, Condition
 from pcsx.services.ocf.files import read, write
+from pcsx.system.process_state import (
+    read_process,
+)
 
 from .peers import PeerServers
 from .rules import slot_of
@@ -116,10 +119,10 @@ def _is_recovery_progressing(server: LocalServer) -> bool:
         with contextlib.suppress(OSError):
             # The others, such as the logger, are kept busy by the monitor's own connections.
             paths = [*map(os.readlink, glob.glob(f"/proc/{pid}/fd/*"))]
-            if files := sorted(filter(_DATA_FILE.search, paths)):
-                ticks = sum(map(int, read(f"/proc/{pid}/stat").rpartition(")")[2].split()[11:13]))
+            files = sorted(filter(_DATA_FILE.search, paths))
+            if files and (process := read_process(pid)):
                 transferred = re.findall(r"[rw]char: (\d+)", read(f"/proc/{pid}/io"))
-                counters += [*files, str(ticks // 100), *transferred]
+                counters += [*files, str(process.cpu_ticks // 100), *transferred]
     file = f"{server.state_dir}/recovery-work"
     text = " ".join(counters)
     # a file that old is from an earlier recovery

@@ -21,6 +21,9 @@ from pcsx.services.ocf.files import read, remove, write
 from pcsx.services.ocf.kill import kill_processes
 from pcsx.services.ocf.server_unit import ServerUnit
 from pcsx.system.files import write_atomically
+from pcsx.system.process_state import (
+    parent_of,
+)
 
 from .configuration import ServerConfiguration
 from .parameters import ROLE, Parameters
@@ -438,7 +441,7 @@ class LocalServer:
         others = [pid for pid, directory in directories.items() if directory and pid not in ours]
         arguments = f"\0-D\0{self.data}\0--config-file={self.settings}\0"
         detached = {pid for pid in others if arguments in _read_proc(pid, "cmdline")}
-        children = {pid for pid in others if detached and _parent_of(pid) in detached}
+        children = {pid for pid in others if detached and str(parent_of(pid)) in detached}
         return sorted(map(int, ours | detached | children))
 
     def is_open(self) -> bool:
@@ -664,10 +667,6 @@ def _directory_of(pid: str) -> str:
     except OSError:
         return ""
     return directory if _read_proc(pid, "comm").strip() in ("postgres", "postmaster") else ""
-
-
-def _parent_of(pid: str) -> str:
-    return "".join(_read_proc(pid, "stat").rpartition(")")[2].split()[1:2])
 
 
 def _read_proc(pid: str, name: str) -> str:

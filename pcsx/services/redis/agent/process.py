@@ -18,15 +18,15 @@ from pcsx.services.ocf.files import read, read_exactly, remove
 from pcsx.services.ocf.kill import kill_processes
 from pcsx.services.ocf.server_unit import ServerUnit
 from pcsx.services.redis.config import value_of
+from pcsx.system.process_state import (
+    ProcessState,
+    read_process,
+)
 
 from .client import read_settings
 
 NOBODY: Final = ("127.0.0.1", "0")
 """A primary that does not exist. Its replica rejects writes, and does not feed other replicas."""
-_THREAD_COUNT: Final = 17
-_START_TIME: Final = 19
-_CPU_TICKS: Final = slice(11, 13)
-"""These three index the result of `_read_stat`. The ticks are those in user and in kernel mode."""
 _UNITS: Final = r"(?:redis|valkey)[^/\n]*\.service"
 YES_NO: Final = {True: "yes", False: "no"}
 _GUARD: Final = f"""# Written by pcsx. Whoever starts this server, it is read-only until the cluster
@@ -45,14 +45,11 @@ def wait(condition: Callable[[], object], seconds: float) -> bool:
     return True
 
 
-def _read_stat(pid: str) -> list[str]:
-    """Return the fields of the main thread's stat file from the state on; none once it is dead."""
-    with as_caller(), contextlib.suppress(OSError):
-        fields = read(f"/proc/{pid}/task/{pid}/stat").rpartition(")")[2].split()
-        # A zombie's other threads may still hold the port.
-        is_dead = fields[:1] == ["Z"] and fields[_THREAD_COUNT] == "1"
-        return [] if is_dead else fields
-    return []
+def _read_main_thread(pid: str) -> ProcessState | None:
+    """Return the state of a process's main thread; None once the process is dead."""
+    with as_caller():
+        process = read_process(pid, only_main_thread=True)
+    return process if process is not None and process.is_alive else None
 
 
 class ServerProcess:
@@ -109,14 +106,14 @@ class ServerProcess:
             if not is_met:
                 raise ActionFailed(text, NOT_INSTALLED)
 
-    def _stat(self) -> list[str]:
+    def _stat(self) -> ProcessState | None:
         pid, _, start_time = self.identity.partition(" ")
-        fields = _read_stat(pid)
-        return fields if fields and fields[_START_TIME] == start_time else []
+        process = _read_main_thread(pid)
+        return process if process is not None and process.start_time == start_time else None
 
     def _remember(self, pid: str) -> None:
-        fields = _read_stat(pid)
-        self.identity = f"{pid} {fields[_START_TIME]}" if len(fields) > _START_TIME else pid
+        process = _read_main_thread(pid)
+        self.identity = f"{pid} {process.start_time}" if process else pid
 
     @property
     def pid(self) -> int:
@@ -132,7 +129,8 @@ class ServerProcess:
 
     def cpu_ticks(self) -> int:
         """Return the CPU time that the main thread has used."""
-        return sum(map(int, self._stat()[_CPU_TICKS]))
+        process = self._stat()
+        return process.cpu_ticks if process else 0
 
     def is_running(self) -> bool:
         """Return whether a server is running. A PID file is no proof, since systemd deletes it."""

@@ -9,7 +9,10 @@ import time
 from typing import Final
 
 from pcsx.services.ocf.call import ActionFailed
-from pcsx.services.ocf.kill import kill_processes, list_processes
+from pcsx.services.ocf.kill import kill_processes
+from pcsx.system.process_state import (
+    list_processes,
+)
 
 from . import qemu
 from .conditions import GuestCondition, GuestObservation, PauseCause

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import os
 import pwd
-import re
 import shutil
 import subprocess
 import time
@@ -18,10 +17,10 @@ from pathlib import PurePosixPath
 from typing import Final
 
 from pcsx.services.ocf.call import ActionFailed
-from pcsx.services.ocf.files import read_exactly
 from pcsx.services.volume.agent.processes import describe_process, find_writers
 from pcsx.services.volume.agent.seals import place_seal, read_seal, set_aside
 from pcsx.system.files import sync
+from pcsx.system.mounts import list_mount_points
 
 WRITERS_WAIT_S: Final = 30.0
 """How long the programs that write to a directory get to exit before it is copied."""
@@ -85,13 +84,6 @@ def bind(root: str, directory: str) -> None:
 def is_mounted(directory: str) -> bool:
     """Return whether a file system is mounted at *directory*. This accesses no disk."""
     return directory in list_mount_points()
-
-
-def list_mount_points() -> list[str]:
-    """Return where file systems are mounted on this node."""
-    lines = read_exactly("/proc/self/mounts").split("\n")
-    points = (line.split(" ")[1] for line in lines if line)
-    return [re.sub(r"\\([0-7]{3})", lambda code: chr(int(code[1], 8)), point) for point in points]
 
 
 def copy_tree(source: str, target: str) -> None:

@@ -16,6 +16,9 @@ import time
 from typing import Final
 
 from pcsx.services.ocf.files import read_exactly
+from pcsx.system.process_state import (
+    is_alive,
+)
 
 from .ipsec import UDP_ENCAP_ESPINUDP, family_of
 
@@ -68,16 +71,8 @@ def release_socket(volume: str) -> None:
 
         # The port is in use until the process has exited.
         deadline_s = time.monotonic() + _EXIT_WAIT_S
-        while not _has_exited(pid) and time.monotonic() < deadline_s:
+        while is_alive(pid) and time.monotonic() < deadline_s:
             time.sleep(_EXIT_POLL_S)
-
-
-def _has_exited(pid: int) -> bool:
-    try:
-        fields = read_exactly(f"/proc/{pid}/stat").rpartition(")")[2].split()
-    except ProcessLookupError:
-        return True
-    return not fields or fields[0] in ("Z", "X")
 
 
 def _has_marks(pid: int, marks: dict[str, str]) -> bool:

@@ -13,6 +13,7 @@ from typing import Final, NamedTuple
 from pcsx.services.ocf.call import ActionFailed
 from pcsx.services.ocf.files import read_exactly
 from pcsx.services.volume.settings import BYTES_PER_INODE
+from pcsx.system.mounts import list_mounts
 
 from .processes import list_programs
 from .programs import run
@@ -77,17 +78,7 @@ def measure(root: str) -> Space:
 def mount_points(device: str, process: str = "self") -> list[str]:
     """Return each place where *device* is mounted. This never waits for the file system."""
     number = os.stat(device).st_rdev
-    wanted = f"{os.major(number)}:{os.minor(number)}"
-    return [_unescape(row[4]) for row in _read_mounts(process) if row[2] == wanted]
-
-
-def _read_mounts(process: str) -> list[list[str]]:
-    lines = read_exactly(f"/proc/{process}/mountinfo").split("\n")
-    return [line.split(" ") for line in lines if line]
-
-
-def _unescape(path: str) -> str:
-    return re.sub(r"\\([0-7]{3})", lambda match: chr(int(match[1], 8)), path)
+    return [mount.point for mount in list_mounts(process) if mount.device == number]
 
 
 def unmount_all(device: str) -> None:
@@ -150,7 +141,7 @@ def _devices_used_by(process: str) -> Iterator[int]:
 
     Such a call would hang on, for example, an NFS server that is down.
     """
-    devices = {row[0]: _parse_device(row[2], 10) for row in _read_mounts(process)}
+    devices = {mount.id: mount.device for mount in list_mounts(process)}
 
     descriptions = []
     for descriptor in os.listdir(f"/proc/{process}/fd"):
@@ -170,9 +161,9 @@ def _devices_used_by(process: str) -> Iterator[int]:
 
     # This comes last, because it can wait for a process that is blocked in a page fault.
     for line in filter(None, read_exactly(f"/proc/{process}/maps").split("\n")):
-        yield _parse_device(line.split()[3], 16)
+        yield _parse_device(line.split()[3])
 
 
-def _parse_device(text: str, base: int) -> int:
+def _parse_device(text: str) -> int:
     major, _, minor = text.partition(":")
-    return os.makedev(int(major, base), int(minor, base))
+    return os.makedev(int(major, 16), int(minor, 16))

@@ -22,6 +22,7 @@ from pcsx.services.app.build import AppSpec
 from pcsx.services.compose.launchers import list_commands, read_unit
 from pcsx.shell.services.recipes.recipe import Site
 from pcsx.text.listing import listed
+from pcsx.text.mount_table import parse_mounts
 
 _DATABASE_FILE: Final = re.compile(r".*\.(db|sqlite3?|rdb|aof|bolt|duckdb)")
 _JOB_OUTPUT: Final = re.compile(
@@ -57,7 +58,7 @@ def find_data_directories(spec: AppSpec, node: MachineFacts) -> list[str]:
     if not candidates:
         return []
 
-    mounts = data_files.parse_mounts(node.lines("/proc/self/mounts"))
+    mounts = parse_mounts(node.lines("/proc/self/mounts"))
     storage = data_files.FileSystems(mounts, fstab=[], moving=(), has_providers=False)
     return [path for path in candidates if storage.is_local(node.real_path(path))]
 

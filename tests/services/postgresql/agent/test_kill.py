@@ -9,7 +9,7 @@ import signal
 import pytest
 
 from pcsx.services.ocf.call import FAILED, NOT_RUNNING, OK
-from pcsx.services.ocf.kill import list_processes
+from pcsx.system.process_state import list_processes
 from tests.services.postgresql.agent.real_node import PostgresqlNode, node
 from tests.waiting import until
 

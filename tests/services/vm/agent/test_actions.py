@@ -17,10 +17,10 @@ from pcsx.agents.outcome import outcome_of
 from pcsx.agents.types import Invocation, Outcome
 from pcsx.catalog.model import EXTRA_COPY
 from pcsx.pe.health.checks import HOLD_PREFIX
-from pcsx.services.ocf.kill import ProcessState
 from pcsx.services.vm.agent import qemu, shutdown
 from pcsx.services.vm.agent.disks import try_lock
 from pcsx.services.vm.agent.other_hosts import is_local_exit
+from pcsx.system.process_state import ProcessState
 from tests.agents.running import run
 from tests.rigs.libvirt import FakeLibvirt
 from tests.waiting import until
@@ -442,7 +442,8 @@ def test_kill_fails_while_libvirt_may_still_start_the_guest(hosts: Hosts):
 
 
 def test_kill_waits_for_a_guest_that_has_lost_its_command_line(monkeypatch, tmp_path):
-    processes = [ProcessState(7, "qemu-system-x86", 7, True), ProcessState(8, "qemu-kvm", 8, False)]
+    exiting = ProcessState(7, "qemu-system-x86", "D", 1, 7, 7, True, 0, 1, "1")
+    processes = [exiting, exiting._replace(pid=8, name="qemu-kvm", group=8, is_exiting=False)]
     awaited = []
     monkeypatch.setattr(shutdown, "list_processes", lambda: processes)
     monkeypatch.setattr(shutdown, "kill_processes", lambda find: awaited.extend(find()))

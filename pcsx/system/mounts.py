@@ -1,0 +1,18 @@
+"""Read this machine's mount table. This never waits for a file system, not even a dead one."""
+
+from __future__ import annotations
+
+import os
+
+from pcsx.text.mount_table import KernelMount, parse_mount_info
+
+
+def list_mounts(process: str = "self") -> list[KernelMount]:
+    """Return the mounts that *process* sees. Raise `OSError` if it has exited."""
+    with open(f"/proc/{process}/mountinfo", "rb") as file:
+        return parse_mount_info(os.fsdecode(file.read()))
+
+
+def list_mount_points() -> list[str]:
+    """Return where file systems are mounted."""
+    return [mount.point for mount in list_mounts()]
