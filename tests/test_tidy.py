@@ -684,3 +684,13 @@ def test_mount_tables_have_one_reader():
     readers = count_by_module(re.compile(r"""/mountinfo["']|\[0-7\]\{3\}|\\\\040"""))
     assert readers.keys() == {"pcsx.system.mounts", "pcsx.text.mount_table"}
     assert not count_by_module(re.compile(r'(?m)^(?!.*parse_mounts\().*/mounts"'))
+
+
+def test_netlink_has_one_client():
+    assert count_by_module(re.compile("AF_NETLINK")).keys() == {"pcsx.system.netlink"}
+
+
+def test_forks_are_detached_only_by_run_detached():
+    detaching = count_by_module(re.compile(r"os\.setsid\(")).keys() - STANDALONE_SCRIPTS
+    # The checker is a program of its own, and does not fork.
+    assert detaching == {"pcsx.system.detach", "pcsx.checker.main"}

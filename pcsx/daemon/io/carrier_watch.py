@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import socket
 import sys
 from collections.abc import Callable
 from contextlib import suppress
@@ -12,6 +11,7 @@ from typing import Final
 from pcsx.daemon.events import AddressRemoved, CarrierChanged
 from pcsx.daemon.io.own_addresses import disconnected_interfaces, own_addresses
 from pcsx.daemon.io.threads import in_a_thread
+from pcsx.system import netlink
 
 SETTLE_S: Final = 1.0
 """A shorter change is ignored, such as that of an interface that is being set up."""
@@ -24,9 +24,7 @@ _RTM_DELADDR: Final = 21
 async def watch_carriers(feed: Callable[[CarrierChanged], None]) -> None:
     """Pass an event to *feed* after each change, until the task is cancelled."""
     # Without netlink, the periodic readiness checks still find a lost carrier.
-    with suppress(OSError), socket.socket(socket.AF_NETLINK, socket.SOCK_RAW) as kernel:
-        kernel.bind((0, _RTMGRP_LINK))
-        kernel.setblocking(False)
+    with suppress(OSError), netlink.subscription(_RTMGRP_LINK) as kernel:
         known = await _read_state()
         while True:
             with suppress(OSError):  # an overflow of the socket is a change too
@@ -44,9 +42,7 @@ async def watch_carriers(feed: Callable[[CarrierChanged], None]) -> None:
 async def watch_addresses(feed: Callable[[AddressRemoved], None]) -> None:
     """Pass an event to *feed* after addresses were removed, until the task is cancelled."""
     # Without netlink, the next monitor still finds a missing virtual IP.
-    with suppress(OSError), socket.socket(socket.AF_NETLINK, socket.SOCK_RAW) as kernel:
-        kernel.bind((0, _RTMGRP_ADDRESSES))
-        kernel.setblocking(False)
+    with suppress(OSError), netlink.subscription(_RTMGRP_ADDRESSES) as kernel:
         while True:
             with suppress(OSError):  # an overflow of the socket may hide a removal
                 header = await asyncio.get_running_loop().sock_recv(kernel, 6)

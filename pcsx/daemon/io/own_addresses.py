@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from ipaddress import ip_interface
 from typing import Final
 
-from pcsx.daemon.io import netlink
+from pcsx.system import netlink
 
 _RTM_GETADDR: Final = 22
 _IFA_ADDRESS: Final = 1
@@ -64,12 +64,13 @@ def disconnected_interfaces() -> frozenset[str]:
 
 
 def _dump_addresses() -> Iterator[str]:
-    with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, socket.NETLINK_ROUTE) as kernel:
-        for entry in netlink.dump(kernel, _RTM_GETADDR, bytes(_ADDRESS.size)):
+    entries = netlink.request(_RTM_GETADDR, bytes(_ADDRESS.size), netlink.NLM_F_DUMP, timeout_s=2)
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as kernel:
+        for entry in entries:
             family, prefix, flags, _, index = _ADDRESS.unpack_from(entry)
             is_ip = family in (socket.AF_INET, socket.AF_INET6)
             if is_ip and not flags & _UNUSABLE_FLAGS and _is_connected(kernel, index):
-                values = netlink.attributes(entry[_ADDRESS.size :])
+                values = netlink.decode_attributes(entry[_ADDRESS.size :])
                 packed = values.get(_IFA_LOCAL) or values[_IFA_ADDRESS]
                 yield f"{socket.inet_ntop(family, packed)}/{prefix}"
 

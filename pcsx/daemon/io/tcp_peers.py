@@ -7,9 +7,9 @@ import struct
 from collections.abc import Iterator
 from typing import Final
 
-from pcsx.daemon.io import netlink
 from pcsx.daemon.witness.dependents import TcpPeer
 from pcsx.errors import Failed
+from pcsx.system import netlink
 
 _ANY_HOST: Final = frozenset({"0.0.0.0", "::"})
 # See sock_diag(7).
@@ -60,11 +60,13 @@ def _sockets(port: int, state: int) -> Iterator[tuple[str, TcpPeer, int]]:
     """Yield the local address, the peer and the bytes received of each socket in *state*."""
     for family, size in ((socket.AF_INET, 4), (socket.AF_INET6, 16)):
         request = _REQUEST.pack(family, socket.IPPROTO_TCP, 1 << (_INET_DIAG_INFO - 1), 1 << state)
-        with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _NETLINK_SOCK_DIAG) as kernel:
-            for entry in netlink.dump(kernel, _SOCK_DIAG_BY_FAMILY, request):
-                local_port, remote_port, *packed = _SOCKET.unpack_from(entry)
-                if local_port == port:
-                    local, remote = (socket.inet_ntop(family, host[:size]) for host in packed)
-                    tcp_info = netlink.attributes(entry[_SOCKET.size :])[_INET_DIAG_INFO]
-                    (received,) = _BYTES_RECEIVED.unpack_from(tcp_info)
-                    yield local, TcpPeer(remote, remote_port), received
+        entries = netlink.request(
+            _SOCK_DIAG_BY_FAMILY, request, netlink.NLM_F_DUMP, _NETLINK_SOCK_DIAG, timeout_s=2
+        )
+        for entry in entries:
+            local_port, remote_port, *packed = _SOCKET.unpack_from(entry)
+            if local_port == port:
+                local, remote = (socket.inet_ntop(family, host[:size]) for host in packed)
+                tcp_info = netlink.decode_attributes(entry[_SOCKET.size :])[_INET_DIAG_INFO]
+                (received,) = _BYTES_RECEIVED.unpack_from(tcp_info)
+                yield local, TcpPeer(remote, remote_port), received

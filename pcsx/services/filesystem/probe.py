@@ -12,7 +12,9 @@ import os
 import select
 import time
 from enum import StrEnum
-from typing import Final, NamedTuple, NoReturn
+from typing import Final, NamedTuple
+
+from pcsx.system.detach import run_detached
 
 _FULL_BELOW_BYTES: Final = 1 << 20
 """File systems refuse writes slightly before their last block has been used."""
@@ -114,11 +116,15 @@ def _acquire(lock: int, deadline: float) -> bool:
 def _ask_writer(directory: str, lock: int, deadline: float) -> int | None:
     """Return the error number of a write (0 for success), or None if it takes too long."""
     reading, writing = os.pipe()
+
+    def write_and_answer() -> None:
+        os.write(writing, bytes([_write_block(directory)]))
+
     with open(reading, "rb", buffering=0) as answers:
         try:
-            child = os.fork()
-            if child == 0:
-                _detach_and_write(directory, lock, writing)
+            # After a second fork, the writer is nobody's child. Whoever wants the caller's locks
+            # must not wait for the disk either.
+            child = run_detached(lambda: run_detached(write_and_answer, only_files=(lock, writing)))
         finally:
             os.close(writing)
         os.waitpid(child, 0)
@@ -130,26 +136,6 @@ def _ask_writer(directory: str, lock: int, deadline: float) -> int | None:
         answer = answers.read(1)
 
     return answer[0] if answer else errno.ECHILD
-
-
-def _detach_and_write(directory: str, lock: int, answers: int) -> NoReturn:
-    try:
-        os.setsid()
-        if os.fork() == 0:
-            # Whoever reads the caller's output, or wants its locks, must not wait for the disk.
-            _close_all_except(lock, answers)
-            os.write(answers, bytes([_write_block(directory)]))
-    finally:
-        os._exit(0)
-
-
-def _close_all_except(*kept: int) -> None:
-    first = 0
-    for descriptor in sorted(kept):
-        if first < descriptor:
-            os.closerange(first, descriptor)
-        first = descriptor + 1
-    os.closerange(first, os.sysconf("SC_OPEN_MAX"))
 
 
 def _write_block(directory: str) -> int:

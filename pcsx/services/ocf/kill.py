@@ -13,9 +13,10 @@ import os
 import signal
 import time
 from collections.abc import Callable, Iterable
-from typing import Final, NoReturn
+from typing import Final
 
 from pcsx.services.ocf.call import FAILED, OK, ActionFailed, print_exit_reason
+from pcsx.system.detach import run_detached
 from pcsx.system.process_state import (
     list_processes,
 )
@@ -44,8 +45,8 @@ def run_killable(action: str, perform: Callable[[str], int], kill: Callable[[], 
         return FAILED
     else:
         with contextlib.suppress(OSError):  # the service is gone, even if no process can be forked
-            if lock is not None and os.fork() == 0:
-                _clean_up(perform)
+            if lock is not None:
+                run_detached(lambda: _clean_up(perform))
         return OK
     finally:
         if lock is not None:
@@ -81,22 +82,15 @@ def _await_cleanup() -> None:
         fcntl.flock(lock, fcntl.LOCK_SH)
 
 
-def _clean_up(perform: Callable[[str], int]) -> NoReturn:
+def _clean_up(perform: Callable[[str], int]) -> None:
     """Run the ordinary stop in this fork, which holds the lock until it exits."""
-    try:
-        os.setsid()
-        for stream in range(3):
-            os.dup2(os.open(os.devnull, os.O_RDWR), stream)
+    # The other kills are more urgent.
+    os.setpriority(os.PRIO_PROCESS, 0, max(0, os.getpriority(os.PRIO_PROCESS, 0)))
 
-        # The other kills are more urgent.
-        os.setpriority(os.PRIO_PROCESS, 0, max(0, os.getpriority(os.PRIO_PROCESS, 0)))
-
-        # The whole group ends, or a program that hangs now could act after the next start.
-        signal.signal(signal.SIGALRM, lambda *_: os.killpg(0, signal.SIGKILL))
-        signal.alarm(CLEANUP_S)
-        perform("stop")
-    finally:
-        os._exit(0)
+    # The whole group ends, or a program that hangs now could act after the next start.
+    signal.signal(signal.SIGALRM, lambda *_: os.killpg(0, signal.SIGKILL))
+    signal.alarm(CLEANUP_S)
+    perform("stop")
 
 
 def kill_processes(find: Callable[[], Iterable[int]]) -> None:

@@ -26,6 +26,7 @@ from pcsx.shell.sources import shadows
 from pcsx.shell.sources.file import FileSource
 from pcsx.shell.sources.file_access import open_file
 from pcsx.system.acting_user import acting_user
+from pcsx.system.detach import run_detached
 from pcsx.system.files import write_atomically
 from pcsx.text.plain_text import command_line
 from pcsx.text.redact import redacted_words
@@ -206,23 +207,16 @@ class LocalHost:
         if pid_file:
             self.write(pid_file, "")
 
-        if pid := os.fork():
-            if pid_file:
-                self.write(pid_file, f"{pid}\n")
-            return
-
-        # The child must never return into the caller's code.
-        try:
-            os.setsid()
+        def keep_writing() -> None:
             signal.signal(signal.SIGTERM, signal.SIG_DFL)
-            for stream in range(3):
-                os.dup2(os.open(os.devnull, os.O_RDWR), stream)
             while True:
                 self.sleep(every_ms)
                 with contextlib.suppress(OSError, ToolError):  # a full disk may recover
                     self._replace(path, page())
-        finally:
-            os._exit(ERROR)
+
+        pid = run_detached(keep_writing)
+        if pid_file:
+            self.write(pid_file, f"{pid}\n")
 
 
 def _run_in_daemon(call: ToolCall) -> ToolResult:

@@ -20,12 +20,12 @@ import shutil
 from collections.abc import Callable, Collection
 from typing import Final
 
+from pcsx.services.ocf.background import BackgroundJob
 from pcsx.services.ocf.call import ActionFailed
 from pcsx.services.ocf.files import read, remove, write
 from pcsx.system.files import sync
 
 from .archive_gaps import ARCHIVED_LIST, ArchiveGaps
-from .background import BackgroundJob
 from .evidence import DataEvidence
 from .health import RECHECK_S, age_of
 from .peers import PeerServers

@@ -14,9 +14,9 @@ import re
 from collections.abc import Callable, Iterable
 from typing import Final, NamedTuple
 
+from pcsx.services.ocf.background import BackgroundJob
 from pcsx.services.ocf.files import read, remove, write
 
-from .background import BackgroundJob
 from .health import RECHECK_S, age_of
 from .peers import PeerServers
 from .rules import forks_of, lsn_of

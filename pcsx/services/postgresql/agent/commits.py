@@ -19,11 +19,11 @@ import time
 from typing import Final, NamedTuple
 
 from pcsx.common.health import AgentHealth, critical, warning
+from pcsx.services.ocf.background import BackgroundJob
 from pcsx.services.ocf.call import FAILED_PROMOTED, ActionFailed, as_caller
 from pcsx.services.ocf.files import read, write
 
 from . import rules
-from .background import BackgroundJob
 from .cluster import Cluster
 from .health import explain_busy, list_tablespaces
 from .server import LocalServer, quoted, reason_in, rows_of, wait

@@ -15,13 +15,13 @@ import shutil
 from typing import Final, NamedTuple
 
 from pcsx.common.health import AgentHealth, Condition, warning
+from pcsx.services.ocf.background import BackgroundJob
 from pcsx.services.ocf.call import ActionFailed
 from pcsx.services.ocf.files import read, remove, write
 from pcsx.services.postgresql.agent.basebackup import OutOfSpace
 from pcsx.system.files import sync
 
 from .archive import WalArchive
-from .background import BackgroundJob
 from .basebackup import BaseBackup, timestamped_path
 from .divergence import KEEP
 from .evidence import DataEvidence
@@ -97,7 +97,7 @@ class Rebuild:
 
     def end(self) -> None:
         """Kill the rebuild. The next one cleans up what it leaves behind."""
-        if not self._job.kill():
+        if not self._job.kill(limit_s=10):
             raise ActionFailed("the rebuild process did not exit; a disk may be hung")
         remove(self._progress)
 

@@ -15,9 +15,9 @@ import time
 from collections.abc import Iterator
 from typing import Final
 
+from pcsx.services.ocf.background import BackgroundJob
 from pcsx.services.ocf.call import as_caller
 
-from .background import BackgroundJob
 from .cluster import Cluster
 
 REFUSE_S: Final = 10

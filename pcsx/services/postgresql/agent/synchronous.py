@@ -13,11 +13,11 @@ import subprocess
 from collections.abc import Iterable
 from typing import Final, NamedTuple
 
+from pcsx.services.ocf.background import BackgroundJob
 from pcsx.services.ocf.call import ActionFailed
 from pcsx.services.ocf.files import read, remove
 
 from . import rules
-from .background import BackgroundJob
 from .cluster import Cluster
 from .parameters import ROLE
 from .rules import DatabaseRecord, SyncSetting

@@ -22,6 +22,7 @@ from typing import Final, NamedTuple
 
 from pcsx.services.ocf.call import ActionFailed, as_caller
 from pcsx.services.ocf.files import read, remove, write
+from pcsx.system.detach import run_detached
 
 from .client import Info, LocalClient, NoAnswer, Rejected
 
@@ -143,8 +144,7 @@ class IsolationWatcher:
                 fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
             except BlockingIOError:  # it is running
                 return
-            if os.fork() == 0:
-                _run_detached(watch, lock.fileno())
+            run_detached(watch, only_files=[lock.fileno()])
 
     def watch(self, client: LocalClient, port: str, confirm: Callable[[], bool]) -> None:
         """Guard the server until it exits or is demoted. *confirm* proves that it has quorum."""
@@ -232,17 +232,3 @@ def _update_probes(probes: dict[str, _ReplicaProbe], hosts: Collection[str], por
 
 def _read_time(path: str) -> float:
     return float(read(path) or 0)
-
-
-def _run_detached(work: Callable[[], None], lock: int) -> None:
-    """Run *work* in this child process, and exit. Nobody waits for its output or its locks."""
-    try:
-        os.setsid()
-        os.chdir("/")
-        for stream in range(3):
-            os.dup2(os.open(os.devnull, os.O_RDWR), stream)
-        os.closerange(3, lock)
-        os.closerange(lock + 1, os.sysconf("SC_OPEN_MAX"))
-        work()
-    finally:
-        os._exit(0)

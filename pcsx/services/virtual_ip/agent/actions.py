@@ -22,6 +22,7 @@ from pcsx.services.ocf.call import (
 from pcsx.services.virtual_ip.agent import netlink
 from pcsx.services.virtual_ip.agent.announcements import announce
 from pcsx.services.virtual_ip.agent.netlink import AssignedAddress, Interface
+from pcsx.system.detach import run_detached
 
 _REPEAT_DELAYS_S = (0.05, 0.2, 0.25, 0.5, 1.0)
 """The pauses before each further announcement of a start, because one can get lost."""
@@ -226,18 +227,13 @@ class VipResource:
 
     def _repeat_announcement(self) -> None:
         """Go on announcing in the background, so that the service can start in the meantime."""
-        if os.fork():
-            return
-        try:
-            os.setsid()
-            null = os.open(os.devnull, os.O_RDWR)
-            for descriptor in range(3):  # the caller waits until its pipes are closed
-                os.dup2(null, descriptor)
+
+        def repeat() -> None:
             for delay_s in _REPEAT_DELAYS_S:
                 time.sleep(delay_s)
                 self._announce()
-        finally:
-            os._exit(0)
+
+        run_detached(repeat)
 
 
 def _delete_alone(address: AssignedAddress) -> None:

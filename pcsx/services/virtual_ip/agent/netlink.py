@@ -9,7 +9,7 @@ import os
 import socket
 import struct
 
-from pcsx.services.ocf.netlink import (
+from pcsx.system.netlink import (
     NLM_F_ACK,
     NLM_F_CREATE,
     NLM_F_DUMP,

@@ -10,7 +10,7 @@ import socket
 import struct
 from typing import Final
 
-from pcsx.services.ocf.netlink import NLM_F_DUMP, request
+from pcsx.system.netlink import NLM_F_DUMP, request
 
 from .ipsec import IpsecPolicy, family_of
 

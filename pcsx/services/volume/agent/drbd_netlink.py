@@ -12,7 +12,7 @@ from enum import IntEnum
 from typing import Final
 
 from pcsx.services.ocf.call import ActionFailed
-from pcsx.services.ocf.netlink import decode_attributes, encode_attribute, request
+from pcsx.system.netlink import decode_attributes, encode_attribute, request
 
 _NETLINK_GENERIC: Final = 16
 _GENL_ID_CTRL: Final = 16

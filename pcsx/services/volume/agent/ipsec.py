@@ -12,7 +12,7 @@ import socket
 import struct
 from typing import Final, NamedTuple
 
-from pcsx.services.ocf.netlink import (
+from pcsx.system.netlink import (
     NLM_F_ACK,
     NLM_F_DUMP,
     decode_attributes,

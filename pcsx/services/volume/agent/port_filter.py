@@ -14,7 +14,7 @@ import socket
 import struct
 from typing import Final, NamedTuple
 
-from pcsx.services.ocf.netlink import (
+from pcsx.system.netlink import (
     NLM_F_ACK,
     NLM_F_CREATE,
     NLM_F_DUMP,

@@ -8,6 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from pcsx.services.ocf.background import BackgroundJob
 from pcsx.services.postgresql.agent import archive
 from pcsx.services.postgresql.agent.archive import WalArchive
 from pcsx.services.postgresql.agent.archive_gaps import (
@@ -15,7 +16,6 @@ from pcsx.services.postgresql.agent.archive_gaps import (
     ARCHIVER_PROGRESS,
     ArchiveGaps,
 )
-from pcsx.services.postgresql.agent.background import BackgroundJob
 from pcsx.services.postgresql.agent.own_files import copy_own_files
 from pcsx.services.postgresql.agent.wal import WalPoint
 from tests.services.postgresql.agent.fakes import SYSTEM, World, without_waits  # noqa: F401

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import json
 import os
+import signal
 import sys
 import time
 from collections.abc import Callable
@@ -13,6 +14,7 @@ from typing import Final
 from pcsx.catalog.model import UNAVAILABLE, UNPROVABLE
 from pcsx.common.health import AgentHealth
 from pcsx.services.ocf import files
+from pcsx.services.ocf.background import BackgroundJob
 from pcsx.services.ocf.call import (
     FAILED,
     NOT_INSTALLED,
@@ -34,7 +36,6 @@ from pcsx.services.virtual_ip.agent.route.mover import (
     Unprovable,
 )
 from pcsx.services.virtual_ip.agent.route.steering import RouteState, steer, time_limit
-from pcsx.services.virtual_ip.agent.route.worker import RouteWorker
 from pcsx.text.redact import secrets_in, without_values
 
 START_WAIT_S: Final = 10
@@ -56,7 +57,7 @@ class RouteResource:
         self._state_path = f"{prefix}.state"
         self._no_quorum_path = f"{prefix}.no-quorum"
         """Exists if the cluster has started the resource without quorum."""
-        self._worker = RouteWorker(f"{prefix}.pid")
+        self._worker = BackgroundJob(f"{prefix}.pid")
 
     def validate(self) -> int:
         """Check the parameters. In a readiness check, prove that this node could move it."""
@@ -78,12 +79,12 @@ class RouteResource:
 
     def start(self) -> int:
         """Move the address here. If that fails, the monitor retries it, and the service stays."""
-        self._worker.stop()
+        self._worker.terminate()
         os.makedirs(self._directory, exist_ok=True)
         self._store(RouteState())
         files.remove(self._no_quorum_path)
 
-        self._worker.start(lambda: self._attempt(is_start=True))
+        self._start_worker(is_start=True)
         timeout_s = int(get_parameter("CRM_meta_timeout", "20000")) / 1000
         self._worker.wait(min(START_WAIT_S, timeout_s / 2))
         if self._worker.is_running():
@@ -92,7 +93,7 @@ class RouteResource:
 
     def stop(self) -> int:
         """Stop steering. The address stays until another node takes it. A failure would fence."""
-        self._worker.stop()
+        self._worker.terminate()
         if os.path.exists(self._state_path):
             try:
                 with time_limit(RELEASE_LIMIT_S):
@@ -114,8 +115,19 @@ class RouteResource:
         if is_probe or get_parameter("CRM_meta_role") == "Stopped" or self._worker.is_running():
             self._publish(self._load().health)
         else:
-            self._worker.start(lambda: self._attempt(is_start=False))
+            self._start_worker(is_start=False)
         return OK
+
+    def _start_worker(self, *, is_start: bool) -> None:
+        """Begin an attempt in the background, so that no operation has to wait for the API."""
+
+        def work() -> None:
+            # An orderly exit also kills the command that it is waiting for.
+            signal.signal(signal.SIGTERM, lambda _number, _frame: sys.exit())
+            self._attempt(is_start=is_start)
+
+        if not self._worker.start(work):
+            raise ActionFailed(f"cannot start a background process; {self._directory} may be full")
 
     def _attempt(self, *, is_start: bool) -> None:
         """Query or move the address, and report the outcome. This runs in the worker."""

@@ -11,7 +11,7 @@ import pytest
 from pcsx.agents.invoke import Host
 from pcsx.agents.programs import OCF_AGENTS
 from pcsx.catalog.model import UNAVAILABLE, UNPROVABLE
-from pcsx.services.virtual_ip.agent.route.worker import RouteWorker
+from pcsx.services.ocf.background import BackgroundJob
 from tests.services.virtual_ip.agent.cluster_support import FakeCluster
 from tests.waiting import until
 
@@ -68,7 +68,7 @@ class Rig:
         return result.returncode
 
     def settle(self):
-        worker = RouteWorker(f"{self.directory}/agents/route-route.pid")
+        worker = BackgroundJob(f"{self.directory}/agents/route-route.pid")
         until(lambda: not worker.is_running(), 60, "the worker exits")
         return self.cluster.health("route")
 
@@ -126,7 +126,7 @@ def test_stop_ends_a_hanging_request(rig):
     until(lambda: hung.exists() and hung.read_text(), 30, "the command hangs")
 
     assert rig.call("stop") == 0
-    assert not RouteWorker(f"{rig.directory}/agents/route-route.pid").is_running()
+    assert not BackgroundJob(f"{rig.directory}/agents/route-route.pid").is_running()
     command_line = f"/proc/{hung.read_text().strip()}/exe"
     until(lambda: not os.path.exists(command_line), 30, "the command is killed")
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 import os
 import socket
 import struct
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import NamedTuple
 
 _NETLINK_ROUTE = 0
@@ -33,11 +35,17 @@ class NetlinkMessage(NamedTuple):
 
 
 def request(
-    kind: int, body: bytes, flags: int = NLM_F_ACK, protocol: int = _NETLINK_ROUTE
+    kind: int,
+    body: bytes,
+    flags: int = NLM_F_ACK,
+    protocol: int = _NETLINK_ROUTE,
+    *,
+    timeout_s: float | None = None,
 ) -> list[bytes]:
     """Send one request, and return the bodies of its replies. Raise `OSError`."""
     while True:
         with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, protocol) as kernel:
+            kernel.settimeout(timeout_s)
             kernel.send(NetlinkMessage(kind, body, flags).encode())
             if (replies := _receive(kernel)) is not None:
                 return replies
@@ -50,6 +58,15 @@ def request_batch(messages: list[NetlinkMessage], protocol: int) -> None:
         for message in messages:
             if message.flags & NLM_F_ACK:
                 _receive(kernel)
+
+
+@contextmanager
+def subscription(groups: int) -> Iterator[socket.socket]:
+    """Provide a non-blocking socket for the routing events of the multicast *groups*."""
+    with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _NETLINK_ROUTE) as kernel:
+        kernel.bind((0, groups))
+        kernel.setblocking(False)
+        yield kernel
 
 
 def _receive(kernel: socket.socket) -> list[bytes] | None:
