@@ -694,3 +694,9 @@ def test_forks_are_detached_only_by_run_detached():
     detaching = count_by_module(re.compile(r"os\.setsid\(")).keys() - STANDALONE_SCRIPTS
     # The checker is a program of its own, and does not fork.
     assert detaching == {"pcsx.system.detach", "pcsx.checker.main"}
+
+
+def test_agents_recognize_a_probe_in_one_place():
+    testing = count_by_module(re.compile(r"""["_]interval"(, "0")?\) (==|!=|in) """))
+    agents = {name for name in testing if name.startswith("pcsx.services")}
+    assert agents == {"pcsx.services.ocf.call"}

@@ -32,6 +32,11 @@ def get_parameter(name: str, default: str = "") -> str:
     return os.environ.get(f"OCF_RESKEY_{name}") or default
 
 
+def is_probe() -> bool:
+    """Return whether this monitor does not recur. A probe only reports, and changes nothing."""
+    return get_parameter("CRM_meta_interval", "0") == "0"
+
+
 def print_exit_reason(reason: object) -> None:
     """Tell the cluster why this call fails. The status shows it."""
     print(f"ocf-exit-reason:{reason}", file=sys.stderr)

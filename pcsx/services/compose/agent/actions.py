@@ -53,6 +53,7 @@ from pcsx.services.ocf.call import (
     UNKNOWN_ACTION,
     ActionFailed,
     get_parameter,
+    is_probe,
     print_exit_reason,
 )
 from pcsx.services.ocf.kill import KILL_S, run_killable
@@ -328,7 +329,7 @@ def _run_action(action: str) -> int:
         if is_identified:
             stop_stack(engine, project)
         return OK
-    if action == "monitor" and get_parameter("CRM_meta_interval", "0") == "0":
+    if action == "monitor" and is_probe():
         return probe(engine, project) if is_identified else NOT_RUNNING
 
     try:

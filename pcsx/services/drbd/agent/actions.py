@@ -19,6 +19,7 @@ from pcsx.services.ocf.call import (
     OK,
     ActionFailed,
     get_parameter,
+    is_probe,
     run_action,
 )
 from pcsx.services.ocf.files import read
@@ -135,7 +136,7 @@ def _monitor() -> int:
         return NOT_RUNNING
 
     # A restart would not help, and would open the port for a moment.
-    if get_parameter("CRM_meta_interval", "0") != "0":
+    if not is_probe():
         try:
             instance.report(_advance(_read_link()))
         except (ActionFailed, OSError) as failure:

@@ -20,6 +20,7 @@ from pcsx.services.ocf.call import (
     OK,
     ActionFailed,
     get_parameter,
+    is_probe,
     run_action,
 )
 from pcsx.services.ocf.files import read, remove
@@ -143,7 +144,7 @@ def _stop() -> int:
 def _monitor() -> int:
     if not InstanceState().is_started():
         return NOT_RUNNING
-    return OK if get_parameter("CRM_meta_interval", "0") == "0" else _refresh()
+    return OK if is_probe() else _refresh()
 
 
 _ACTIONS: Final[dict[str, Callable[[], int]]] = {

@@ -42,6 +42,7 @@ from pcsx.services.ocf.call import (
     UNKNOWN_ACTION,
     ActionFailed,
     get_parameter,
+    is_probe,
     print_exit_reason,
 )
 from pcsx.services.ocf.kill import run_killable
@@ -124,7 +125,7 @@ def monitor(resource: str) -> int:
     if not active:
         return NOT_RUNNING
     # For a probe, a run without its timer counts too. Otherwise another node could overlap it.
-    if get_parameter("CRM_meta_interval", "0") == "0":
+    if is_probe():
         return OK
 
     plan = read_plan(resource)

@@ -27,6 +27,7 @@ from pcsx.services.ocf.call import (
     ActionFailed,
     as_caller,
     get_parameter,
+    is_probe,
 )
 from pcsx.services.ocf.handover import (
     HANDOVER_ACTIONS,
@@ -164,9 +165,8 @@ class Agent:
 
     def monitor(self) -> int:
         """Return the role, and report score and health. A probe does none of the role's work."""
-        is_probe = get_parameter("CRM_meta_interval", "0") == "0"
         is_primary = self._is_primary()
-        is_watched = not is_probe and self.server.postmaster() and not self.rebuild.is_running()
+        is_watched = not is_probe() and self.server.postmaster() and not self.rebuild.is_running()
         hanging_s = self.commits.test_disks() if is_watched else 0
         # The rest of the monitor writes files. It would time out, and so get the server restarted
         # or its node fenced even if that cannot help.
@@ -178,11 +178,11 @@ class Agent:
             self.cluster.report(None, critical(self.commits.disk_fault(hanging_s)))
             return OK
         with self.cluster.monitoring(PRIMARY_SCORE if is_primary else None):
-            return self._monitor(is_probe=is_probe)
+            return self._monitor()
 
-    def _monitor(self, *, is_probe: bool) -> int:
+    def _monitor(self) -> int:
         server = self.server
-        if is_probe and awaits_adoption(server, self.cluster):
+        if is_probe() and awaits_adoption(server, self.cluster):
             return NOT_RUNNING
 
         if not server.postmaster() and not self.rebuild.is_running():
@@ -195,7 +195,7 @@ class Agent:
                 # A rebuild may have just finished and started the server.
                 return OK if server.postmaster() else NOT_RUNNING
 
-        if not is_probe and not self.rebuild.is_running():
+        if not is_probe() and not self.rebuild.is_running():
             with contextlib.suppress(OSError):  # first, because pg_hba.conf may lock the agent out
                 server.refresh_configuration()
                 server.prepare()
@@ -208,28 +208,28 @@ class Agent:
 
         if self.rebuild.is_running() or not self._is_primary():
             score, health = self._check_with_retry(
-                lambda: self.replica.check(may_act=not is_probe), FAILED
+                lambda: self.replica.check(may_act=not is_probe()), FAILED
             )
-            if score and not is_probe:
+            if score and not is_probe():
                 fault = self.commits.check_replica()
                 if fault.severity:
                     score = min(score, SCORE_PAUSED)
                     health = health.plus(fault)
-            self._report(score, health, is_probe=is_probe)
+            self._report(score, health)
             return OK
 
         score, health = self._check_with_retry(
-            lambda: self.primary.check(may_act=not is_probe), FAILED_PROMOTED
+            lambda: self.primary.check(may_act=not is_probe()), FAILED_PROMOTED
         )
-        if not is_probe:
+        if not is_probe():
             health = health.plus(self.commits.check_primary())
-        self._report(score, health, is_probe=is_probe)
+        self._report(score, health)
         return PROMOTED
 
-    def _report(self, score: int | None, health: AgentHealth, *, is_probe: bool) -> None:
+    def _report(self, score: int | None, health: AgentHealth) -> None:
         """Report score and health, with the warnings about configuration and slots."""
         self.cluster.publish_offset()
-        if is_probe:
+        if is_probe():
             self.inspection.forget()
         elif not self.rebuild.is_running():
             disks = [] if Condition.LOW_SPACE in health.conditions else check_disks(self.server)

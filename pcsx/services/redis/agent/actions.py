@@ -69,10 +69,6 @@ def _is_listed(task: str, node: str) -> bool:
     return node in get_parameter(f"CRM_meta_notify_{task}_uname").split()
 
 
-def _is_recurring() -> bool:
-    return get_parameter("CRM_meta_interval", "0") != "0"
-
-
 class RedisAgent:
     """One call of the agent. Each action returns its exit code, or raises `ActionFailed`."""
 
@@ -205,8 +201,8 @@ class RedisAgent:
             self.cluster.withdraw()
             return ocf.NOT_RUNNING
 
-        status = self._check(is_probe=not _is_recurring())
-        if _is_recurring():
+        status = self._check(is_probe=ocf.is_probe())
+        if not ocf.is_probe():
             self.cluster.publish_offset(self.info)
         return status
 
@@ -220,7 +216,7 @@ class RedisAgent:
 
             if not is_probe:
                 self._keep_data_on_disk()
-            tls_fault = self._offer_tls() if _is_recurring() else ""
+            tls_fault = self._offer_tls() if not ocf.is_probe() else ""
 
             score, health = self._check_primary(is_probe) if is_primary else self._check_replica()
             health = health.plus(warning(tls_fault))
@@ -233,7 +229,7 @@ class RedisAgent:
 
             if not is_probe:
                 health = health.plus(self._prevent_other_starts(), self._describe_persistence())
-            if is_primary and _is_recurring():
+            if is_primary and not ocf.is_probe():
                 health = health.plus(self._guard_writes())
 
             self.history.write_note(self.server, self.info)
@@ -414,7 +410,7 @@ class RedisAgent:
         has_silent_source = history.source != "" and history.source not in copies
         is_fed = info["master_link_status"] == "up" and has_silent_source
 
-        if primaries and _is_recurring():  # never while clients wait for a promotion
+        if primaries and not ocf.is_probe():  # never while clients wait for a promotion
             compare_users(history, info, self.client)
 
         if info["loading"] == "1":
@@ -447,7 +443,7 @@ class RedisAgent:
         if wants_tls() and is_down:
             return AgentHealth("check that it can reach the primary's TLS port")
 
-        is_suspect = is_down and _is_recurring() and "masterauth" in self.server.settings
+        is_suspect = is_down and not ocf.is_probe() and "masterauth" in self.server.settings
         if is_suspect and not self.client.running_settings("masterauth"):
             return AgentHealth("if masterauth was edited after its start, it needs a restart")
         return AgentHealth()
@@ -689,7 +685,7 @@ def _spare_independent_data(agent: RedisAgent, action: str) -> int | None:
         return None  # a failed stop would get the node fenced, and the next start checks again
 
     if not is_spared:
-        if action != "monitor" or _is_recurring():  # a probe changes nothing
+        if action != "monitor" or not ocf.is_probe():  # a probe changes nothing
             claim_data(server)
         return None
 

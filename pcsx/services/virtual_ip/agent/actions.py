@@ -17,6 +17,7 @@ from pcsx.services.ocf.call import (
     UNKNOWN_ACTION,
     ActionFailed,
     get_parameter,
+    is_probe,
     print_exit_reason,
 )
 from pcsx.services.virtual_ip.agent import netlink
@@ -120,8 +121,7 @@ class VipResource:
     def monitor(self) -> int:
         """Check for the address. If it should be here, win back neighbours that a split misled."""
         # A probe may have found a stray copy, which must not attract the clients.
-        is_probe = get_parameter("CRM_meta_interval") in ("", "0")
-        belongs_here = not is_probe and get_parameter("CRM_meta_role") != "Stopped"
+        belongs_here = not is_probe() and get_parameter("CRM_meta_role") != "Stopped"
 
         assigned = self._find_assigned()
         if not assigned:

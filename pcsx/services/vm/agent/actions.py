@@ -19,6 +19,7 @@ from pcsx.services.ocf.call import (
     OK,
     UNKNOWN_ACTION,
     ActionFailed,
+    is_probe,
     print_exit_reason,
 )
 from pcsx.services.ocf.kill import run_killable
@@ -173,15 +174,14 @@ def monitor(guest: LocalGuest) -> int:
     if not guest.parameters.has_valid_uuid:
         guest.parameters.validate()
 
-    is_probe = meta("interval") in ("", "0")
-    observation = _probe(guest) if is_probe else _check(guest)
-    if observation.condition is GuestCondition.OUT_OF_SPACE and not is_probe and _is_managed():
+    observation = _probe(guest) if is_probe() else _check(guest)
+    if observation.condition is GuestCondition.OUT_OF_SPACE and not is_probe() and _is_managed():
         observation = _retry_writes(guest)
-    if is_probe or guest.attributes.has_unsent_memory():
+    if is_probe() or guest.attributes.has_unsent_memory():
         _report_memory(guest, observation)
 
     if observation.condition is GuestCondition.STOPPED:
-        if not is_probe and (reason := _explain_disappearance(guest)):
+        if not is_probe() and (reason := _explain_disappearance(guest)):
             # A reported failure would make the cluster start a second copy on the same disks.
             guest.attributes.report_health(warning(reason))
             if guest.attributes.request_probes():
@@ -190,12 +190,12 @@ def monitor(guest: LocalGuest) -> int:
         return NOT_RUNNING
 
     if observation.condition not in _ALIVE:
-        is_excused = not is_probe and _is_being_migrated(guest, observation)
+        is_excused = not is_probe() and _is_being_migrated(guest, observation)
         if not is_excused:
             raise ActionFailed(observation.description)
 
     _supervise(guest, observation)
-    if is_probe:
+    if is_probe():
         _order_host_shutdown()
     return OK
 

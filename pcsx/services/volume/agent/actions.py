@@ -18,6 +18,7 @@ from pcsx.services.ocf.call import (
     UNKNOWN_ACTION,
     ActionFailed,
     get_parameter,
+    is_probe,
     print_exit_reason,
 )
 from pcsx.services.ocf.files import read
@@ -117,7 +118,7 @@ def _monitor() -> int:
     fence_peer.install_handler(instance)  # an upgrade may have moved the program
 
     # A probe changes nothing.
-    only_reports = get_parameter("CRM_meta_interval", "0") == "0"
+    only_reports = is_probe()
     if mirror.is_primary:
         primary.report(instance, [] if only_reports else primary.tend(instance))
         return PROMOTED

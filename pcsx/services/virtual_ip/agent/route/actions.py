@@ -23,6 +23,7 @@ from pcsx.services.ocf.call import (
     UNKNOWN_ACTION,
     ActionFailed,
     get_parameter,
+    is_probe,
     print_exit_reason,
 )
 from pcsx.services.ocf.tools import publish_health
@@ -111,8 +112,7 @@ class RouteResource:
             return NOT_RUNNING
 
         # A probe may have found a stray copy, which must not attract the clients.
-        is_probe = get_parameter("CRM_meta_interval") in ("", "0")
-        if is_probe or get_parameter("CRM_meta_role") == "Stopped" or self._worker.is_running():
+        if is_probe() or get_parameter("CRM_meta_role") == "Stopped" or self._worker.is_running():
             self._publish(self._load().health)
         else:
             self._start_worker(is_start=False)
