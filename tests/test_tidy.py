@@ -700,3 +700,22 @@ def test_agents_recognize_a_probe_in_one_place():
     testing = count_by_module(re.compile(r"""["_]interval"(, "0")?\) (==|!=|in) """))
     agents = {name for name in testing if name.startswith("pcsx.services")}
     assert agents == {"pcsx.services.ocf.call"}
+
+
+OWN_RUNS = {
+    "pcsx.system.programs": "the one way",
+    "pcsx.agents.bundled.alert_agent": "a script that imports nothing from pcsx",
+    "pcsx.agents.bundled.config_files": "the same",
+    "pcsx.agents.bundled.facts": "the same, for most questions",
+    "pcsx.agents.bundled.fence_glue": "the same",
+    "pcsx.shell.editing.session": "pipes the configuration through the user's own command line",
+    "pcsx.shell.prompt.pipes": "the same for a command's output",
+    "pcsx.shell.demo.kept": "starts daemons, which would keep a pipe open",
+}
+
+
+def test_programs_are_run_only_by_run_program():
+    running = count_by_module(
+        re.compile(r"subprocess\.(run|call|check_\w+)\(|os\.(system|popen)\(")
+    )
+    assert running.keys() == OWN_RUNS.keys()

@@ -16,7 +16,6 @@ from urllib.parse import unquote
 
 from pcsx.agents.bundled import FENCE_AGENTS, HELPERS, SUBSTITUTES
 from pcsx.agents.command_unit import Application, unit_name
-from pcsx.agents.locales import untranslated
 from pcsx.agents.metadata import AgentDescription
 from pcsx.agents.names import AgentName, parse_agent
 from pcsx.agents.outcome import INSTALLED
@@ -33,6 +32,7 @@ from pcsx.agents.types import (
 from pcsx.catalog.tables import COMMAND_AGENTS, KILL_PARAMETERS, KILLABLE_AGENTS
 from pcsx.common.fence_kinds import is_plugin, is_sbd
 from pcsx.common.lean import dataclass
+from pcsx.common.locales import untranslated
 from pcsx.common.unit_names import unit_of
 from pcsx.text.redact import secrets_in
 

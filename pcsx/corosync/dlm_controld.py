@@ -17,6 +17,7 @@ from typing import Final, NoReturn
 from pcsx.corosync import state_file
 from pcsx.errors import Failed, PcsxError
 from pcsx.system.interpreter import python_command
+from pcsx.system.programs import run_program
 
 PROGRAM: Final = "dlm_controld"
 WAIT_S: Final = 30.0
@@ -79,9 +80,9 @@ def _start_bridge(log: Path) -> subprocess.Popen[bytes] | None:
     """Start the bridge: with systemd if its unit is installed, otherwise as a process."""
     has_unit = any(Path(directory, _UNIT).exists() for directory in _UNIT_DIRS)
     if has_unit and Path("/run/systemd/system").is_dir():
-        result = subprocess.run(["systemctl", "start", _UNIT], capture_output=True, check=False)
+        result = run_program(["systemctl", "start", _UNIT])
         if result.returncode:
-            raise Failed(result.stderr.decode(errors="replace").strip())
+            raise Failed(result.stderr.strip())
         return None
     with log.open("wb") as output:
         return subprocess.Popen(

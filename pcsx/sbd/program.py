@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import os
 import shutil
-import subprocess
 from collections.abc import Iterable
 from typing import Final
 
-from pcsx.agents.locales import untranslated
 from pcsx.errors import Failed
+from pcsx.system.programs import run_program
 
 _SYSTEM_PATH: Final = "/usr/sbin:/usr/bin:/sbin:/bin"
 
@@ -25,15 +24,7 @@ def sbd_command(disks: Iterable[str], *arguments: str, program: str = "") -> lis
 
 def run_sbd(disks: Iterable[str], *arguments: str) -> str:
     """Run sbd for *disks* and return its output; raise if it fails."""
-    result = subprocess.run(
-        sbd_command(disks, *arguments),
-        stdin=subprocess.DEVNULL,
-        capture_output=True,
-        text=True,
-        errors="replace",
-        env=untranslated(os.environ),
-        check=False,
-    )
+    result = run_program(sbd_command(disks, *arguments))
     if result.returncode:
         reason = " ".join(result.stderr.split()[:60])
         raise Failed(f"sbd {' '.join(arguments)}: {reason}", "See its log: journalctl -t sbd")

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import stat
-import subprocess
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
@@ -20,6 +19,7 @@ from pcsx.sbd.settings import (
     with_variables,
 )
 from pcsx.system.files import write_atomically
+from pcsx.system.programs import run_program
 from pcsx.system.watchdog import offer
 
 UNIT: Final = "pcsx-sbd.service"
@@ -107,7 +107,7 @@ def _start() -> None:
     if not _try_systemctl("start", UNIT):
         last_error = ("--identifier=pcsx-sbd", "--priority=err", "--since=-2min", "--lines=1")
         command = ("journalctl", "--quiet", "--output=cat", *last_error)
-        error = subprocess.run(command, capture_output=True, text=True, check=False).stdout.strip()
+        error = run_program(command).stdout.strip()
         raise Failed(error or f"the SBD reader did not start; see journalctl -u {UNIT}")
     _systemctl("enable", UNIT)
 
@@ -122,9 +122,7 @@ def _try_systemctl(verb: str, unit: str) -> bool:
 
 def _systemctl(verb: str, unit: str) -> None:
     try:
-        result = subprocess.run(
-            ["systemctl", verb, unit], capture_output=True, text=True, check=False
-        )
+        result = run_program(["systemctl", verb, unit])
     except OSError as error:
         raise Failed(f"systemctl: {error.strerror}") from error
     if result.returncode:

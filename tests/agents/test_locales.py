@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from pcsx.agents.invoke import Call, Host, fence_invocation, invocation_of, metadata_invocation
-from pcsx.agents.locales import untranslated
 from pcsx.agents.names import parse_agent
+from pcsx.common.locales import untranslated
 
 GERMAN = "de_DE.UTF-8"
 

@@ -21,13 +21,13 @@ from typing import Final
 
 from pcsx.agents.command_unit import Application, unit_name
 from pcsx.agents.invoke import Call, Host, hidden_values, invocation_of, metadata_invocation
-from pcsx.agents.locales import untranslated
 from pcsx.agents.metadata import AgentDescription, parse_metadata
 from pcsx.agents.names import AgentName
 from pcsx.agents.outcome import INSTALLED
 from pcsx.agents.types import Invocation, Outcome
 from pcsx.catalog.tables import ADDRESS_AGENTS, ADDRESS_MOVERS, COMMAND_AGENTS, SCHEDULED_AGENTS
 from pcsx.common.checksums import fast_checksum_of
+from pcsx.common.locales import untranslated
 from pcsx.common.readiness_model import CheckSeverity, ConfigDigests, ServiceSetup, UsedPaths
 from pcsx.daemon.io.children import with_secrets
 from pcsx.daemon.io.config_digests import ConfigReader

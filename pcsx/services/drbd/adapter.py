@@ -7,11 +7,11 @@ disk, so it cannot get in the way of the agent.
 from __future__ import annotations
 
 import re
-import subprocess
 from typing import Final, NamedTuple
 
 from pcsx.common.health import AgentHealth, Condition, ReplicaState, warning
 from pcsx.services.ocf.instance import ObservedInstance
+from pcsx.system.programs import run_program
 
 _Fields = dict[str, str]
 _DISK_PROBLEMS: Final = {
@@ -127,8 +127,9 @@ def observe(instance: ObservedInstance) -> AgentHealth:
 
 
 def _run(instance: ObservedInstance, *words: str) -> str:
-    ran = subprocess.run(words, capture_output=True, timeout=instance.timeout_s, check=True)
-    return ran.stdout.decode(errors="replace")
+    result = run_program(words, timeout_s=instance.timeout_s)
+    result.check_returncode()
+    return result.stdout
 
 
 def _parse_events(text: str) -> _Mirror | None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import subprocess
 from typing import Final
 
 from pcsx.common.health import AgentHealth, ReplicaState, warning
@@ -27,7 +26,7 @@ def observe(instance: ObservedInstance) -> AgentHealth:
         server = client.read_state()
     except ServerDown:
         return warning("its server does not accept connections").with_replica(_DOWN)
-    except subprocess.TimeoutExpired:
+    except TimeoutError:
         # As with a hung disk. The virtual IP can move only until the recovery of the server begins.
         return warning("its server does not respond").with_replica({"serves": False})
     if server["wsrep_on"] != "ON":
@@ -81,6 +80,6 @@ def _can_read_causally(client: GaleraClient) -> bool:
     """Return whether all members answer, and this one applies what they have committed."""
     try:
         client.query("SET wsrep_sync_wait = 1; SELECT 1", _READ_TIMEOUT_S)
-    except (subprocess.TimeoutExpired, OSError):
+    except OSError:
         return False
     return True

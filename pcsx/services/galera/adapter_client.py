@@ -7,11 +7,11 @@ import os
 import pwd
 import re
 import shutil
-import subprocess
 from collections.abc import Mapping
 from typing import Final
 
 from pcsx.services.ocf.files import read, remove, write
+from pcsx.system.programs import run_program
 
 ServerState = Mapping[str, str]
 """Status variables, settings and the provider's options, by name."""
@@ -68,14 +68,10 @@ class GaleraClient:
 
         for user, command in logins:
             account = pwd.getpwnam(user)
-            result = subprocess.run(
+            result = run_program(
                 [*command, f"--socket={socket}", "--batch", "--skip-column-names"],
-                input=sql,
-                capture_output=True,
-                text=True,
-                errors="replace",
-                check=False,
-                timeout=timeout_s or self._timeout_s,
+                stdin=sql,
+                timeout_s=timeout_s or self._timeout_s,
                 user=account.pw_uid,
                 group=account.pw_gid,
             )
@@ -103,7 +99,7 @@ def _read_default_socket(timeout_s: float) -> str:
     if cached := read(_socket_cache()):
         return cached
     argv = (f"{os.environ['OCF_ROOT']}/resource.d/heartbeat/galera", "meta-data")
-    metadata = subprocess.run(argv, capture_output=True, text=True, timeout=timeout_s, check=False)
+    metadata = run_program(argv, timeout_s=timeout_s)
     match = re.search(r'<parameter name="socket".*?default="([^"]+)"', metadata.stdout, re.S)
     if not match:
         raise OSError("the agent's metadata has no default for the socket")

@@ -10,7 +10,6 @@ from __future__ import annotations
 import contextlib
 import os
 import re
-import subprocess
 import time
 from collections.abc import Callable, Iterator, Mapping
 from typing import Final
@@ -20,6 +19,7 @@ from pcsx.services.ocf.files import read, remove, write
 from pcsx.system.process_state import (
     parent_of,
 )
+from pcsx.system.programs import try_program
 
 _RUNTIME_UNITS: Final = "/run/systemd/system"
 _DROP_IN: Final = "zz-pcsx-adoption.conf"
@@ -42,11 +42,8 @@ _CALL_S: Final = 20
 
 def _run(*argv: str) -> str | None:
     """Return the output of one of systemd's programs; None if it fails or is not installed."""
-    with as_caller(), contextlib.suppress(OSError, subprocess.SubprocessError):
-        return subprocess.check_output(
-            argv, stderr=subprocess.DEVNULL, errors="replace", timeout=_CALL_S
-        )
-    return None
+    with as_caller():
+        return try_program(argv, timeout_s=_CALL_S)
 
 
 def _show(unit: str) -> dict[str, str]:

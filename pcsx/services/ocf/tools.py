@@ -12,7 +12,6 @@ import functools
 import io
 import os
 import re
-import subprocess
 from collections.abc import Callable, Iterator, Mapping
 from importlib.machinery import SourcelessFileLoader
 from types import ModuleType
@@ -20,6 +19,7 @@ from typing import Final
 
 from pcsx.common.health import AgentHealth
 from pcsx.services.ocf.call import ActionFailed, as_caller
+from pcsx.system.programs import run_program
 
 _EXIT_OUTDATED: Final = 103
 _EXIT_NOT_SET: Final = 105
@@ -126,7 +126,7 @@ def _call(directory: str, name: str, arguments: tuple[str, ...]) -> tuple[int, s
         if status is not None:  # otherwise the launcher did nothing, and the full tool is needed
             return status, output.getvalue(), errors.getvalue()
     argv = [os.path.join(directory, name), *arguments]
-    result = subprocess.run(argv, capture_output=True, text=True, check=False)
+    result = run_program(argv)
     return result.returncode, result.stdout, result.stderr
 
 

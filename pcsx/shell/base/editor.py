@@ -10,7 +10,6 @@ import itertools
 import os
 import shlex
 import signal
-import subprocess
 import sys
 import tempfile
 from collections.abc import Callable
@@ -19,6 +18,7 @@ from pathlib import Path
 from pcsx.errors import Failed, Finding, PcsxError, Refused
 from pcsx.shell.base import user_dirs
 from pcsx.shell.base.asking import choice, print_error
+from pcsx.system.programs import run_attached
 
 
 def configured_editor() -> str:
@@ -88,7 +88,7 @@ def _run_editor(path: Path) -> None:
     editor = configured_editor() or "vi"
     handler = signal.signal(signal.SIGINT, lambda *_: None)  # Ctrl-C is meant for the editor
     try:
-        status = subprocess.run([*shlex.split(editor), str(path)], check=False).returncode
+        status = run_attached([*shlex.split(editor), str(path)])
     except (OSError, ValueError) as error:
         why = getattr(error, "strerror", error)
         raise Failed(f"cannot run the editor {editor}: {why}", "Set EDITOR.") from error

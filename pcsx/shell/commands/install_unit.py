@@ -6,7 +6,7 @@ import atexit
 import os
 import shlex
 import shutil
-import subprocess
+import sys
 from pathlib import Path
 
 import click
@@ -22,6 +22,7 @@ from pcsx.shell.install import installing, restarting, standalone, trust
 from pcsx.shell.procedures.leaving import QUORUM_LOST, review_stop
 from pcsx.shell.procedures.lock import one_disruption_at_a_time
 from pcsx.shell.sources.live import LiveSource
+from pcsx.system.programs import run_attached, run_program
 
 INTENT = Intent.LOCAL
 
@@ -209,8 +210,9 @@ def _is_witness_running() -> bool:
 
 def _is_witness_needed(program: list[str]) -> bool:
     # The survivor of two nodes loses quorum as soon as its witness is gone.
-    words = [*program, "witness", "can-restart"]
-    return subprocess.run(words, stdout=subprocess.DEVNULL, check=False).returncode != 0
+    result = run_program([*program, "witness", "can-restart"])
+    sys.stderr.write(result.stderr)
+    return result.returncode != 0
 
 
 def _review_daemon_stop(run: Run) -> None:
@@ -244,17 +246,17 @@ def _add_accounts() -> None:
     from pcsx.cib.security.subject import OBSERVER
 
     if groupadd := shutil.which("groupadd"):
-        subprocess.run([groupadd, "--system", "--force", "pcsx"], check=False)
+        run_attached([groupadd, "--system", "--force", "pcsx"])
     if useradd := shutil.which("useradd"):
         account = ["--system", "--user-group", "--home-dir=/", "--shell=/usr/sbin/nologin"]
-        subprocess.run([useradd, *account, OBSERVER], check=False, capture_output=True)
+        run_program([useradd, *account, OBSERVER])
 
 
 def _systemctl(*words: str) -> int:
     """Call systemctl and return its exit status, or 1 if systemd is not running."""
     if not os.path.isdir("/run/systemd/system"):
         return 1
-    return subprocess.run(["systemctl", *words], check=False).returncode
+    return run_attached(["systemctl", *words])
 
 
 def _is_active(unit: str) -> bool:
@@ -273,7 +275,7 @@ def _stop_daemon() -> None:
     _systemctl("--quiet", "stop", "pcsx-corosync.service", "pcsx.service")
     # `systemctl stop` also succeeds if the unit fails or times out while it stops.
     words = ["systemctl", "show", "--property=MainPID,Result", "pcsx.service"]
-    shown = subprocess.run(words, capture_output=True, text=True, check=False).stdout.split()
+    shown = run_program(words).stdout.split()
     has_failed = "Result=success" not in shown and _may_run_resources()
     if has_failed or "MainPID=0" not in shown or "Result=timeout" in shown:
         raise Failed(

@@ -5,7 +5,6 @@ from __future__ import annotations
 import io
 import json
 import os
-import subprocess
 import tarfile
 import time
 from collections.abc import Callable, Iterator
@@ -30,6 +29,7 @@ from pcsx.shell.agents.secrets import private_in
 from pcsx.shell.base.files import write_bytes
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import Command
+from pcsx.system.programs import run_program
 from pcsx.text.patterns import BadPattern, compiled
 from pcsx.text.redact import redacted, without_values
 
@@ -168,12 +168,12 @@ def _log(run: Run) -> str:
     if until := run.option("to"):
         words.append(f"--until={until}")
     try:
-        result = subprocess.run(words, capture_output=True, timeout=JOURNAL_TIMEOUT_S, check=False)
-    except (OSError, subprocess.TimeoutExpired) as error:
+        result = run_program(words, timeout_s=JOURNAL_TIMEOUT_S)
+    except OSError as error:
         raise Failed(f"journalctl: {error}") from error
     if result.returncode:
-        raise Failed(f"journalctl: {result.stderr.decode(errors='replace').strip()}")
-    return result.stdout[-LOG_BYTES_MAX:].decode(errors="replace")
+        raise Failed(f"journalctl: {result.stderr.strip()}")
+    return result.stdout[-LOG_BYTES_MAX:]
 
 
 def _readme(run: Run, parts: dict[str, str], missing: list[str]) -> str:

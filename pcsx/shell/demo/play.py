@@ -8,7 +8,6 @@ from __future__ import annotations
 import json
 import os
 import re
-import subprocess
 import time
 from datetime import datetime
 from shlex import quote, split
@@ -25,6 +24,7 @@ from pcsx.shell.demo.page import DemoPage
 from pcsx.shell.demo.probe import Probe
 from pcsx.shell.demo.timeline import Timeline
 from pcsx.system.interpreter import python_command
+from pcsx.system.programs import run_program
 
 STEADY_S: Final = 2.0
 """Seconds that the cluster runs undisturbed before the node is killed."""
@@ -223,13 +223,10 @@ class DemoRun:
         # The run directory marks the command as a process of the node. After an interrupt during
         # its startup, that is the only way to find it and kill it with the node.
         node_environment = {"PCSX_SOCKET": node.socket, "PCSX_RUN_DIR": str(node.run_dir)}
-        process = subprocess.run(
+        process = run_program(
             [*python_command(), "-m", "pcsx", *words],
             env={**os.environ, **node_environment},
-            stdin=subprocess.DEVNULL,
-            capture_output=True,
-            text=True,
-            timeout=LIMIT_S,
+            timeout_s=LIMIT_S,
         )
         if process.returncode:
             raise Failed(

@@ -12,13 +12,13 @@ from __future__ import annotations
 import os
 import re
 import shutil
-import subprocess
 from pathlib import Path
 from typing import Final
 
 from pcsx.errors import Failed
 from pcsx.shell.install import installing
 from pcsx.system.processes import running_services
+from pcsx.system.programs import run_program
 
 SBIN: Final = Path("/usr/sbin")
 """Hooks and sudo rules refer to this directory, and the kernel's helpers search it."""
@@ -187,9 +187,7 @@ def _systemctl(*words: str) -> None:
 
 
 def _run_program(*words: str) -> str:
-    result = subprocess.run(
-        words, capture_output=True, text=True, check=False, env={**os.environ, "LC_ALL": "C"}
-    )
+    result = run_program(words)
     if result.returncode:
         raise Failed(f"{words[0]} failed: {result.stderr.strip() or result.returncode}")
     return result.stdout

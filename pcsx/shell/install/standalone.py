@@ -10,7 +10,6 @@ import hashlib
 import os
 import re
 import shutil
-import subprocess
 import sys
 import tempfile
 import time
@@ -21,6 +20,7 @@ from typing import Final
 from pcsx import __version__
 from pcsx.errors import Failed
 from pcsx.shell.install import trust
+from pcsx.system.programs import run_program
 
 BINARY: Final = "usr/local/bin/pcsx"
 RUNTIMES: Final = "usr/local/lib/pcsx"
@@ -59,7 +59,7 @@ def check_machine(*, allows_downgrade: bool) -> None:
         require_no_downgrade(Path("/", BINARY))
     # The packages make the same check. Their maintenance is not needed, as no file in use changes.
     words = ["/bin/sh", f"{sys.prefix}/bin/pause", "--check"]
-    result = subprocess.run(words, capture_output=True, text=True, check=False)
+    result = run_program(words)
     if result.returncode:
         reason, _, hint = result.stderr.strip().partition("\n")
         raise Failed(reason.removeprefix("pcsx: ").removesuffix("."), hint)
@@ -81,7 +81,7 @@ def require_no_downgrade(installed: Path) -> None:
         return
     with contextlib.suppress(OSError):
         words = [str(installed), "--version"]
-        shown = subprocess.run(words, capture_output=True, text=True, check=False).stdout.strip()
+        shown = run_program(words).stdout.strip()
         if _version_in(shown) > _version_in(__version__):
             raise Failed(
                 f"{installed} is {shown}, which is newer than {__version__}",
@@ -130,13 +130,7 @@ def _is_installed(target: Path, content: bytes) -> bool:
 
 def _unpack(binary: Path, root: Path) -> None:
     """Have *binary* unpack its runtime now, because the units without root could not."""
-    result = subprocess.run(
-        [str(binary), "--version"],
-        env={"PCSX_CACHE": str(root / RUNTIMES)},
-        capture_output=True,
-        text=True,
-        check=False,
-    )
+    result = run_program([str(binary), "--version"], env={"PCSX_CACHE": str(root / RUNTIMES)})
     if result.returncode:
         reason = result.stderr.partition("\n")[0].removeprefix("Error: ")
         raise Failed(reason or f"the binary exited with status {result.returncode}")

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import os
 import shutil
-import subprocess
 from pathlib import Path
 from typing import Final
 
 from pcsx.errors import Failed
 from pcsx.shell.install.displacing import original
+from pcsx.system.programs import run_program
 
 COROSYNC_CONF: Final = "/etc/corosync/corosync.conf"
 _PATH: Final = "/usr/sbin:/usr/bin:/sbin:/bin"
@@ -25,20 +25,12 @@ def call(program: str, *words: str, limit_s: float = _CALL_TIMEOUT_S) -> str:
     path = shutil.which(program, path=_PATH)
     path = path and str(original(Path(path)))
     try:
-        process = subprocess.run(
-            [program, *words],
-            executable=path,
-            capture_output=True,
-            encoding="utf-8",
-            errors="replace",
-            timeout=limit_s,
-            check=False,
-            env=environment,
-            stdin=subprocess.DEVNULL,
+        process = run_program(
+            [program, *words], executable=path, timeout_s=limit_s, env=environment
         )
     except FileNotFoundError as error:
         raise Failed(f"{program} is not installed on this node") from error
-    except subprocess.TimeoutExpired as error:
+    except TimeoutError as error:
         raise Failed(f"{program} did not respond within {limit_s:.0f} s") from error
     if process.returncode:
         raise Failed(

@@ -18,6 +18,7 @@ from typing import Final
 
 from pcsx.client import socket_path
 from pcsx.errors import Failed
+from pcsx.system.programs import ProgramResult, run_program
 
 UNIT: Final = "pcsx-rolling.service"
 _RESUME_MARKER: Final = Path("/var/lib/pcsx/rolling")
@@ -71,8 +72,8 @@ def _is_systemd_service() -> bool:
     return has_default_paths and os.geteuid() == 0 and os.path.isdir("/run/systemd/system")
 
 
-def _systemctl(*words: str) -> subprocess.CompletedProcess[str]:
-    return subprocess.run(["systemctl", *words], capture_output=True, text=True, check=False)
+def _systemctl(*words: str) -> ProgramResult:
+    return run_program(["systemctl", *words])
 
 
 def resume_at_boot(*, wanted: bool) -> None:

@@ -7,7 +7,6 @@ update fails keeps the turn, so the same update cannot go on to break a second n
 
 from __future__ import annotations
 
-import subprocess
 import time
 from collections.abc import Callable, Sequence
 from contextlib import closing, suppress
@@ -37,6 +36,7 @@ from pcsx.shell.procedures.relocation import Relocator
 from pcsx.shell.procedures.rollback import Verification
 from pcsx.shell.procedures.session import SHORT_WAIT_S, ProcedureSession, require, timestamp
 from pcsx.shell.procedures.slot_guard import find_slot_loss
+from pcsx.system.programs import run_program
 
 TURN_TIMEOUT_S: Final = 86400.0
 """The default time limit for waiting for the turn. `--wait` overrides it."""
@@ -51,7 +51,7 @@ def await_rejoin(run: Run) -> ProcedureSession:
         if not machine.resumes_at_boot():
             raise
     # The node was a member when its turn began, so start it even if it is not enabled at boot.
-    subprocess.run([*installing.program(), "cluster", "start"], capture_output=True, check=False)
+    run_program([*installing.program(), "cluster", "start"])
     return retry(lambda: ProcedureSession(run), run.wait_s or TURN_TIMEOUT_S)
 
 

@@ -12,12 +12,12 @@ import marshal
 import os
 import shlex
 import shutil
-import subprocess
 import sys
 from pathlib import Path
 from typing import Final
 
 from pcsx.system.interpreter import python_command
+from pcsx.system.programs import run_program
 from pcsx.tools.table import IN_THE_DAEMON, TOOLS, VERSION
 
 _LAUNCHER: Final = Path(__file__).with_name("launcher.py")
@@ -83,22 +83,19 @@ def _install_and_test(directory: str, node: str) -> str:
             os.unlink(directory)
 
         install(directory)
-        result = subprocess.run(
+        result = run_program(
             (os.path.join(directory, "crm_node"), "-n"),
             env={"PCSX_NODE": node, "PATH": os.defpath},
-            stdin=subprocess.DEVNULL,
-            capture_output=True,
-            timeout=TRIAL_S,
-            check=False,
+            timeout_s=TRIAL_S,
         )
-    except subprocess.TimeoutExpired:
+    except TimeoutError:
         return f"crm_node timed out after {TRIAL_S} s"
     except OSError as error:
         return error.strerror or str(error)
 
-    if result.returncode == 0 and result.stdout.decode(errors="replace").strip() == node:
+    if result.returncode == 0 and result.stdout.strip() == node:
         return ""
-    stderr = result.stderr.decode(errors="replace").strip()
+    stderr = result.stderr.strip()
     return f"crm_node exited with status {result.returncode}{': ' if stderr else ''}{stderr}"
 
 

@@ -39,7 +39,7 @@ class Server:
 
     def query(self, sql: str, timeout_s: float = 0) -> str:
         if "SELECT 1" in sql and self.is_peer_silent:
-            raise subprocess.TimeoutExpired(sql, timeout_s)
+            raise TimeoutError()
         for name, value in re.findall(r"options = '(\S+)=(\w+)'", sql):
             self.options[name] = value
             self.has_ignored_split |= self.options["pc.ignore_sb"] == "true"
@@ -68,7 +68,7 @@ def observe(peers: OtherPrimaries = OtherPrimaries.WATCHED):
 
 def test_server_that_does_not_respond_does_not_serve(server: Server, monkeypatch):
     def hang(_client, sql: str) -> str:
-        raise subprocess.TimeoutExpired(sql, 5)
+        raise TimeoutError()
 
     monkeypatch.setattr(GaleraClient, "query", hang)
     assert observe() == {"serves": False}

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import os
 import pwd
-import subprocess
 from pathlib import Path
 
 from pcsx.agents import bundled
@@ -23,6 +22,7 @@ from pcsx.services.ocf.call import (
     get_parameter,
     print_exit_reason,
 )
+from pcsx.system.programs import run_attached
 
 _HERE = Path(__file__).parent
 _UNIT_SCRIPT = Path(bundled.__file__).with_name(bundled.HELPERS["systemd"])
@@ -34,12 +34,12 @@ def _fail(code: int, reason: str) -> int:
 
 
 def _control_unit(file: Path, action: str) -> int:
-    return subprocess.call(["/bin/sh", _UNIT_SCRIPT, file.name, action])
+    return run_attached(["/bin/sh", str(_UNIT_SCRIPT), file.name, action])
 
 
 def _start(file: Path, application: Application) -> int:
     file.write_bytes(application.unit_file.encode())
-    if subprocess.call(["systemctl", "daemon-reload"]):
+    if run_attached(["systemctl", "daemon-reload"]):
         return _fail(FAILED, "systemd is not responding")
     return _control_unit(file, "start")
 

@@ -6,7 +6,6 @@ import contextlib
 import os
 import re
 import shutil
-import subprocess
 import time
 from collections.abc import Callable
 from typing import Final
@@ -27,6 +26,7 @@ from pcsx.services.ocf.instance_state import InstanceState
 from pcsx.services.ocf.tools import call_tool, publish_attribute, read_node_addresses
 from pcsx.services.volume.agent import encryption
 from pcsx.services.volume.agent.encryption import MirrorLink
+from pcsx.system.programs import run_program
 
 from .link import LinkStage, choose_stage, parse_link
 
@@ -51,7 +51,7 @@ def _read_link() -> MirrorLink:
         raise ActionFailed("drbd-utils is not installed", NOT_INSTALLED)
 
     command = ("drbdadm", "dump-xml", resource)
-    result = subprocess.run(command, capture_output=True, text=True, check=False)
+    result = run_program(command)
     if result.returncode:
         raise ActionFailed(f"DRBD cannot read the configuration of {resource}", NOT_INSTALLED)
 

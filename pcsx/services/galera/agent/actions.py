@@ -7,7 +7,6 @@ import contextlib
 import os
 import pwd
 import shutil
-import subprocess
 from collections.abc import Callable
 from typing import Final
 
@@ -26,6 +25,7 @@ from pcsx.services.ocf.call import (
 from pcsx.services.ocf.files import read, remove
 from pcsx.services.ocf.instance_state import InstanceState
 from pcsx.system.files import write_atomically
+from pcsx.system.programs import run_program
 
 _DIRECTORIES: Final = ("/etc/mysql/mariadb.conf.d", "/etc/my.cnf.d")
 _TRANSFER_PROGRAMS: Final = {"mariabackup": ("openssl", "socat"), "rsync": ("openssl", "stunnel")}
@@ -43,7 +43,7 @@ def _list_options() -> str:
     if not (program := shutil.which("my_print_defaults")):
         raise ActionFailed("MariaDB is not installed", NOT_INSTALLED)
 
-    result = subprocess.run((program, "--mysqld"), capture_output=True, text=True, check=False)
+    result = run_program((program, "--mysqld"))
     if result.returncode:
         raise ActionFailed(f"MariaDB's option files are invalid ({result.stderr.strip()})")
     return result.stdout

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import os
 import re
-import subprocess
 from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime
 from typing import Final
@@ -16,6 +15,7 @@ from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from pcsx.services.job.config import split_timezone
 from pcsx.services.ocf.call import NOT_CONFIGURED, ActionFailed
+from pcsx.system.programs import run_program
 
 _DAY_S: Final = 86_400
 _HORIZON_DAYS: Final = 800
@@ -69,12 +69,9 @@ def _list_times(calendar: str, after_s: int, count: int) -> list[int]:
 
 def _analyze(calendar: str, after_s: int, count: int) -> str:
     options = (f"--base-time=@{after_s}", f"--iterations={count}")
-    result = subprocess.run(
+    result = run_program(
         ["systemd-analyze", "calendar", *options, "--", calendar],
-        env={"PATH": os.environ.get("PATH", os.defpath), "LC_ALL": "C", "TZ": "UTC"},
-        capture_output=True,
-        text=True,
-        check=False,
+        env={"PATH": os.environ.get("PATH", os.defpath), "TZ": "UTC"},
     )
     if result.returncode:
         raise ActionFailed(f"systemd does not accept the schedule '{calendar}'", NOT_CONFIGURED)

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import os
-import subprocess
 import time
 from pathlib import Path
 from typing import Final
 
 from pcsx.services.ocf.call import ActionFailed
+from pcsx.system.programs import run_program
 
 UNIT_DIRECTORY: Final = Path("/run/systemd/system")
 _RETRY_S: Final = 10.0
@@ -19,13 +18,7 @@ def systemctl(*arguments: str, check: bool = True) -> str:
     # systemd does not answer while it is executed again, and a failed stop would fence the node.
     deadline_s = time.monotonic() + _RETRY_S
     while True:
-        result = subprocess.run(
-            ["systemctl", *arguments],
-            env=os.environ | {"LC_ALL": "C"},
-            capture_output=True,
-            text=True,
-            check=False,
-        )
+        result = run_program(["systemctl", *arguments])
         if not (check and result.returncode):
             return result.stdout
 

@@ -6,9 +6,10 @@ import contextlib
 import os
 import re
 import shutil
-import subprocess
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
+
+from pcsx.system.programs import run_program
 
 from .config_files import ConfigLine
 from .parameters import Parameters
@@ -104,17 +105,8 @@ class Preflight:
         ]
 
         try:
-            result = subprocess.run(
-                argv,
-                env=self._environment,
-                cwd="/",
-                stdin=subprocess.DEVNULL,
-                capture_output=True,
-                errors="replace",
-                timeout=TIMEOUT_S,
-                check=False,
-            )
-        except subprocess.TimeoutExpired:
+            result = run_program(argv, env=self._environment, cwd="/", timeout_s=TIMEOUT_S)
+        except TimeoutError:
             raise TimeoutError(
                 f"postgres did not finish checking its files within {TIMEOUT_S} s"
             ) from None

@@ -17,6 +17,7 @@ from typing import Final
 
 from pcsx.services.ocf.background import BackgroundJob
 from pcsx.services.ocf.call import as_caller
+from pcsx.system.programs import run_program
 
 from .cluster import Cluster
 
@@ -29,7 +30,7 @@ def refuse_moved_addresses(cluster: Cluster, port: str) -> None:
 
     def work() -> None:
         # The kernel removes a table with an owner when that process exits, however it exits.
-        rules = " ".join(_build_rules(subprocess.check_output(["ip", "-j", "address"]), port))
+        rules = " ".join(_build_rules(run_program(["ip", "-j", "address"]).stdout, port))
         chain = f"chain refuse {{ type filter hook prerouting priority 0; {rules} }}"
         with subprocess.Popen(["nft", "--interactive"], stdin=subprocess.PIPE) as nft:
             assert nft.stdin is not None
@@ -44,7 +45,7 @@ def refuse_moved_addresses(cluster: Cluster, port: str) -> None:
             job.start(work)
 
 
-def _build_rules(links: bytes, port: str) -> Iterator[str]:
+def _build_rules(links: str, port: str) -> Iterator[str]:
     for link in json.loads(links):
         if link.get("link_type") != "ether":
             continue

@@ -24,6 +24,7 @@ from pcsx.system.files import write_atomically
 from pcsx.system.process_state import (
     parent_of,
 )
+from pcsx.system.programs import run_program
 
 from .configuration import ServerConfiguration
 from .parameters import ROLE, Parameters
@@ -297,7 +298,7 @@ class LocalServer:
         ]
         # One syncfs takes a fraction of the time of a thousand fsyncs.
         argv = ["sync", "--file-system", *parts]
-        if not _has_reliable_syncfs() or subprocess.run(argv, cwd="/", check=False).returncode:
+        if not _has_reliable_syncfs() or run_program(argv, cwd="/").returncode:
             self.run("initdb", "--sync-only", directory)
 
     def is_marked(self, name: str) -> bool:

@@ -7,11 +7,11 @@ lock out every client or end every standby.
 from __future__ import annotations
 
 import re
-import subprocess
 from collections.abc import Mapping
 from typing import Final
 
 from pcsx.services.ocf.call import ActionFailed
+from pcsx.system.programs import run_program
 
 from .server import LocalServer, reason_in
 from .wal_commands import is_fatal
@@ -46,15 +46,12 @@ def _connect(server: LocalServer, settings: Mapping[str, str]) -> str:
     options = (re.sub(r"[\s\\]", r"\\\g<0>", f"--{name}={settings[name]}") for name in settings)
     argv = [server.parameters.program("psql"), "-Xw", "--command=SHOW port", server.address()]
     try:
-        result = subprocess.run(
+        result = run_program(
             argv,
             env=server.environment | {"PGOPTIONS": " ".join(options)},
             cwd="/",
-            capture_output=True,
-            errors="replace",
-            timeout=TIMEOUT_S,
-            check=False,
+            timeout_s=TIMEOUT_S,
         )
-    except subprocess.TimeoutExpired:
+    except TimeoutError:
         return f"no response within {TIMEOUT_S} s"
     return reason_in(result.stderr).rpartition("FATAL:")[2].strip() if result.returncode else ""

@@ -22,6 +22,7 @@ from pcsx.system.process_state import (
     ProcessState,
     read_process,
 )
+from pcsx.system.programs import run_program
 
 from .client import read_settings
 
@@ -234,7 +235,7 @@ class ServerProcess:
                     os.mkdir(directory, 0o755)
                     os.chown(directory, self._account.pw_uid, self._account.pw_gid)
                     # Without its label, SELinux would deny the server a socket there.
-                    subprocess.run(("restorecon", directory), capture_output=True, check=False)
+                    run_program(("restorecon", directory))
 
         options = ("--daemonize", "no", "--dir", self.data, "--port", self.port)
         state = ("--appendonly", YES_NO[is_aof], "--replicaof", *NOBODY)

@@ -8,9 +8,10 @@ the virtual IP from the servers that do check where a request was sent.
 from __future__ import annotations
 
 import re
-import subprocess
 import sys
 from typing import Final
+
+from pcsx.system.programs import run_program
 
 _NFT_S: Final = 2
 
@@ -64,14 +65,7 @@ class UdpReplies:
 def _run_nft(script: str) -> str:
     """Run *script*, and return why it has failed, or ""."""
     try:
-        result = subprocess.run(
-            ["nft", "-f", "-"],
-            input=script,
-            capture_output=True,
-            text=True,
-            timeout=_NFT_S,
-            check=False,
-        )
-    except (OSError, subprocess.TimeoutExpired) as error:
+        result = run_program(["nft", "-f", "-"], stdin=script, timeout_s=_NFT_S)
+    except OSError as error:
         return str(error)
     return (result.stderr.partition("\n")[0] or "nft has failed") if result.returncode else ""

@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import os
 import shutil
-import subprocess
 import sys
 import time
 from collections.abc import Callable
@@ -23,6 +22,7 @@ from pcsx.services.ocf.call import (
     print_exit_reason,
 )
 from pcsx.services.ocf.kill import run_killable
+from pcsx.system.programs import run_program
 
 from .conditions import GuestCondition, GuestObservation, guest_memory_mib
 from .guest import LocalGuest
@@ -122,8 +122,8 @@ def _order_host_shutdown() -> None:
     """
     if os.path.isdir("/run/systemd/system") and os.geteuid() == 0:
         command = ("systemctl", "start", "--no-block", "virt-guest-shutdown.target")
-        with contextlib.suppress(OSError, subprocess.TimeoutExpired):
-            subprocess.run(command, stderr=subprocess.DEVNULL, timeout=3, check=False)
+        with contextlib.suppress(OSError):
+            run_program(command, timeout_s=3)
 
 
 def stop(guest: LocalGuest) -> int:

@@ -5,11 +5,11 @@ from __future__ import annotations
 import contextlib
 import os
 import re
-import subprocess
 import time
 from typing import Final
 
 from pcsx.common.health import AgentHealth
+from pcsx.system.programs import try_program
 
 from .parameters import GuestParameters
 
@@ -37,15 +37,7 @@ class NodeAttributes:
     def _run_tool(self, name: str, *words: str, stdin: str = "") -> str | None:
         program = os.path.join(os.environ.get("HA_SBIN_DIR", ""), name)
         timeout_s = min(_TIMEOUT_S, self._parameters.remaining_s / 4)
-        with contextlib.suppress(OSError, subprocess.SubprocessError):
-            return subprocess.check_output(
-                (program, *words),
-                input=stdin,
-                stderr=subprocess.DEVNULL,
-                encoding="utf-8",
-                timeout=timeout_s,
-            )
-        return None
+        return try_program((program, *words), stdin=stdin, timeout_s=timeout_s)
 
     def _publish(self, key: str, value: str, *words: str) -> None:
         """Send *value*. An empty one deletes what was last sent under *key*, if anything."""

@@ -5,8 +5,9 @@ from __future__ import annotations
 import contextlib
 import os
 import re
-import subprocess
 from typing import Final, NamedTuple
+
+from pcsx.system.programs import run_program
 
 from .conditions import ABSENT
 from .convergence import JobStatistics, parse_job
@@ -50,17 +51,10 @@ class Virsh:
         self.is_hanging = False
 
         try:
-            ran = subprocess.run(
-                (*self.command, *words),
-                input=stdin,
-                capture_output=True,
-                timeout=timeout_s,
-                encoding="utf-8",
-                errors="replace",
-                env=self.environment,
-                check=False,
+            ran = run_program(
+                (*self.command, *words), stdin=stdin, timeout_s=timeout_s, env=self.environment
             )
-        except subprocess.TimeoutExpired:
+        except TimeoutError:
             self.is_hanging = True
             return VirshResult(error=f"no response within {timeout_s:.0f} s", has_timed_out=True)
         except OSError as error:

@@ -9,7 +9,6 @@ from __future__ import annotations
 import os
 import pwd
 import shutil
-import subprocess
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
@@ -21,6 +20,7 @@ from pcsx.services.volume.agent.processes import describe_process, find_writers
 from pcsx.services.volume.agent.seals import place_seal, read_seal, set_aside
 from pcsx.system.files import sync
 from pcsx.system.mounts import list_mount_points
+from pcsx.system.programs import run_program
 
 WRITERS_WAIT_S: Final = 30.0
 """How long the programs that write to a directory get to exit before it is copied."""
@@ -155,9 +155,7 @@ def _sync_file_system(path: str) -> None:
 
 
 def _run(*argv: str) -> None:
-    result = subprocess.run(
-        argv, stdin=subprocess.DEVNULL, capture_output=True, errors="replace", check=False
-    )
+    result = run_program(argv)
     if result.returncode:
         first_error = result.stderr.strip().partition("\n")[0]
         raise ActionFailed(first_error or f"{argv[0]} exited with status {result.returncode}")

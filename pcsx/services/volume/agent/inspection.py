@@ -12,7 +12,6 @@ import os
 import pwd
 import re
 import stat
-import subprocess
 import time
 from collections.abc import Iterator
 from contextlib import suppress
@@ -23,6 +22,7 @@ from pcsx.services.ocf.files import read
 from pcsx.services.volume.agent.encryption import check_kernel
 from pcsx.services.volume.agent.seals import list_originals, read_seal
 from pcsx.services.volume.settings import STORAGE_DIRECTORY
+from pcsx.system.programs import run_program
 from pcsx.text.json_input import json_value
 from pcsx.text.typed_json import decode
 
@@ -314,13 +314,6 @@ def _read_output(*argv: str) -> str:
     """Return the output of a command; empty if it is not installed."""
     environment = {"PATH": f"{os.environ.get('PATH', '/usr/bin:/bin')}:/usr/sbin:/sbin"}
     try:
-        return subprocess.run(
-            argv,
-            env=environment,
-            stdin=subprocess.DEVNULL,
-            capture_output=True,
-            errors="replace",
-            check=False,
-        ).stdout
+        return run_program(argv, env=environment).stdout
     except FileNotFoundError:
         return ""

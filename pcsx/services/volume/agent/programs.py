@@ -2,23 +2,16 @@
 
 from __future__ import annotations
 
-import subprocess
 from collections.abc import Collection
 
 from pcsx.services.ocf.call import NOT_INSTALLED, ActionFailed
+from pcsx.system.programs import run_program
 
 
 def run(*argv: str, accepted: Collection[int] = (0,)) -> str:
     """Return the output of a program, or raise `ActionFailed` unless its status is *accepted*."""
     try:
-        result = subprocess.run(
-            argv,
-            stdin=subprocess.DEVNULL,
-            capture_output=True,
-            text=True,
-            errors="replace",
-            check=False,
-        )
+        result = run_program(argv)
     except FileNotFoundError:
         raise ActionFailed(f"{argv[0]} is not installed", NOT_INSTALLED) from None
 

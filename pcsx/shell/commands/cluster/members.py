@@ -10,12 +10,10 @@ import contextlib
 import ipaddress
 import os
 import socket
-import subprocess
 import time
 from collections.abc import Iterator
 from typing import Final
 
-from pcsx.agents.locales import untranslated
 from pcsx.change.intent import Intent
 from pcsx.client import Client
 from pcsx.common.status_model import DaemonNode
@@ -51,6 +49,7 @@ from pcsx.shell.commands.cluster import tokens
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
+from pcsx.system.programs import run_program
 from pcsx.values import parse_duration_ms
 
 JOIN_S: Final = 60.0
@@ -251,10 +250,8 @@ def _set_local_autostart(run: Run, word: str) -> None:
         return
     hint = f"To do it manually, run: systemctl {word} {SERVICE}"
     try:
-        result = subprocess.run(
-            ["systemctl", word, SERVICE], capture_output=True, text=True, timeout=30, check=False
-        )
-    except (OSError, subprocess.TimeoutExpired) as error:
+        result = run_program(["systemctl", word, SERVICE], timeout_s=30)
+    except OSError as error:
         raise Failed(f"cannot run systemctl: {error}", hint) from error
     if result.returncode:
         raise Failed(
@@ -279,15 +276,8 @@ def _set_autostart_on_nodes(run: Run, words: list[str], word: str) -> None:
 def _is_autostart_enabled() -> bool | None:
     """Return whether the daemon starts at boot here, or None if this is unknown."""
     try:
-        result = subprocess.run(
-            ["systemctl", "is-enabled", SERVICE],
-            capture_output=True,
-            text=True,
-            timeout=30,
-            env=untranslated(os.environ),
-            check=False,
-        )
-    except (OSError, subprocess.TimeoutExpired):
+        result = run_program(["systemctl", "is-enabled", SERVICE], timeout_s=30)
+    except OSError:
         return None
     return {"enabled": True, "disabled": False}.get(result.stdout.strip())
 
