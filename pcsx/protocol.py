@@ -574,6 +574,8 @@ class Transitions(Request[dict[str, Any]], do="transitions", only_reads=True):
     """The scheduler's recent decisions, newest first; with *number*, one of them in full."""
 
     number: int = 0
+    reads_json: bool = False
+    """Whether the client reads the transition in `result`, which a 0.7.0 client does not."""
 
 
 # --- membership: docs/internals/ring.md, section 8 ------------------------------------------------

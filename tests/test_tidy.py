@@ -719,3 +719,15 @@ def test_programs_are_run_only_by_run_program():
         re.compile(r"subprocess\.(run|call|check_\w+)\(|os\.(system|popen)\(")
     )
     assert running.keys() == OWN_RUNS.keys()
+
+
+def test_pickles_stay_in_private_pipes():
+    """A pickle from a file or from the network could run any code, and pins the classes in it."""
+    users = {name_of(file) for file in FILES if "pickle" in imports_of(file)}
+    assert users == {
+        "pcsx.daemon.io.worker",
+        "pcsx.daemon.io.planner",
+        "pcsx.daemon.io.loss_planning",
+        "pcsx.tools.local.limits",
+        "pcsx.daemon.io.old_decisions",  # converts them, and loads no class
+    }

@@ -1,20 +1,16 @@
-"""The scheduler's result: a `Transition` of ordered actions, as values and as bytes.
+"""The scheduler's result: a `Transition` of ordered actions.
 
 It separates scheduling from execution. `graph.py` builds it, `run.py` runs it, and `emit.py` writes
-it as Pacemaker's graph XML. Decisions are stored and sent to other nodes as pickles, which name
-this module and `reasons.py`, so neither can be moved or renamed.
+it as Pacemaker's graph XML. `transition_json.py` has the form in which it is stored and sent.
 """
 
 from __future__ import annotations
 
-from dataclasses import field
 from enum import StrEnum
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pcsx.common.lean import dataclass
-
-if TYPE_CHECKING:
-    from pcsx.pe.reasons import Reason
+from pcsx.pe.reasons import Reason
 
 MOVES: Final = frozenset(("migrate_to", "migrate_from"))
 """The two tasks of a live migration, on the source and on the target node."""
@@ -105,11 +101,6 @@ class GraphAction:
         return dict(self.meta).get(name, default)
 
 
-# Release 0.1.0 stores and sends actions under this class name, and cannot read any other.
-GraphAction.__qualname__ = "Action"
-Action = GraphAction
-
-
 @dataclass(frozen=True, slots=True)
 class Transition:
     """All actions with their order and reasons. If *actions* is empty, there is nothing to do."""
@@ -126,27 +117,5 @@ class Transition:
     reasons: tuple[Reason, ...] = ()
     notices: tuple[str, ...] = ()
     """Messages for the administrator about the configuration, errors first."""
-    blocked: tuple[tuple[str, str], ...] = field(default=())
+    blocked: tuple[tuple[str, str], ...] = ()
     """(resource, reason) if a resource cannot start without quorum, or its actions are stuck."""
-
-    def to_bytes(self) -> bytes:
-        """Return the transition as bytes. The same transition gives the same bytes."""
-        import pickle  # simulations do not need it
-
-        return pickle.dumps(self, protocol=5)
-
-    def canonical(self) -> bytes:
-        """Return a text that is the same for equal transitions, in every process.
-
-        `to_bytes` also depends on which strings are the same object, which can differ in a copy.
-        """
-        return repr(self).encode()
-
-    @classmethod
-    def from_bytes(cls, data: bytes) -> Transition:
-        """Read the output of `to_bytes`. Only for bytes from our own processes and files."""
-        import pickle
-
-        value = pickle.loads(data)
-        assert isinstance(value, cls)
-        return value

@@ -6,15 +6,12 @@ replaces it at the next release.
 
 from __future__ import annotations
 
-from base64 import b64decode
 from pathlib import Path
 
 import click
 import pytest
 
 from pcsx import cli
-from pcsx.pe.reasons import Reason, Why
-from pcsx.pe.transition import Transition
 from tests.released.offer import client_calls, codes, errors, options_of
 
 FILES = sorted(Path(__file__).parent.glob("*.txt"))
@@ -51,23 +48,3 @@ def test_programs_that_use_the_client_run_on(file: Path):
         assert name in now, f"pcsx.client lacks {name}"
         assert now[name][: len(parameters)] == tuple(parameters), name
         assert all(each.endswith("?") for each in now[name][len(parameters) :]), name
-
-
-DECISION = (
-    "gAWVqgAAAAAAAACMEnBjc3gucGUudHJhbnNpdGlvbpSMClRyYW5zaXRpb26Uk5QpgZQoaACMBkFjdGlvbpSTlCmBlChL"
-    "AWgAjApBY3Rpb25LaW5klJOUjAZyc2Nfb3CUhZRSlIwFc3RhcnSUjAt3ZWJfc3RhcnRfMJSMAm4xlE5OjAN3ZWKUTk4p"
-    "KSlLAEsATSBOTolOKSlOdJRihZRNYOpNYOpLAEr/////iIhOKSkpdJRiLg=="
-)
-"""A decision as release 0.1.0 stores it and sends it to other nodes."""
-
-
-def test_decisions_are_read_and_written_as_the_first_release_does():
-    read = Transition.from_bytes(b64decode(DECISION))
-    assert [(action.task, action.resource) for action in read.actions] == [("start", "web")]
-    written = read.to_bytes()
-    assert b"\x06Action\x94" in written and b"GraphAction" not in written
-
-
-def test_classes_of_a_stored_decision_stay_in_their_modules():
-    assert Transition.__module__ == "pcsx.pe.transition"
-    assert Reason.__module__ == Why.__module__ == "pcsx.pe.reasons"

@@ -44,6 +44,7 @@ from pcsx.pe.probing.reprobes import unmanaged_scopes
 from pcsx.pe.read.working_set import working_set
 from pcsx.pe.schedule import decide
 from pcsx.pe.simulation.trial import try_plan
+from pcsx.pe.transition_json import encode_transition
 from pcsx.protocol import HEADER, GroupSend
 from pcsx.readiness.partial_forecast import update_forecast
 from pcsx.readiness.reports import empty_report
@@ -1211,7 +1212,7 @@ def planned_of(
     if not transition.actions:
         return events.Planned(job, brief(transition), unmanaged=unmanaged)
     read = packed(cib.packed())
-    decided = packed(transition.to_bytes())
+    decided = packed(encode_transition(transition).encode())
     return events.Planned(job, brief(transition), "", read, decided, unmanaged)
 
 

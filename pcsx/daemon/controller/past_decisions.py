@@ -46,9 +46,9 @@ class Decision:
         """Return the CIB that the scheduler read, as XML text."""
         return zlib.decompress(self.read).decode()
 
-    def transition_bytes(self) -> bytes:
-        """Return the transition as bytes, empty if the scheduler failed."""
-        return zlib.decompress(self.transition) if self.transition else b""
+    def transition_json(self) -> str:
+        """Return the transition (`pe/transition_json.py`), or "" if the scheduler failed."""
+        return zlib.decompress(self.transition).decode() if self.transition else ""
 
     def head(self) -> bytes:
         """Return the header of the stored record: all fields but the CIB and the transition."""
@@ -56,7 +56,7 @@ class Decision:
             "number": self.number,
             "wall": self.wall.isoformat(),
             "read": len(self.read),
-            "transition": len(self.transition),
+            "result": len(self.transition),
             "actions": self.actions,
             "outcome": self.outcome,
             "fenced": self.fenced,
@@ -70,7 +70,7 @@ class Decision:
         value = json.loads(head)
         try:
             size = value["read"]
-            if len(body) != size + value["transition"]:
+            if len(body) != size + value["result"]:
                 raise ValueError(f"unexpected size of {len(body)} bytes")
             return cls(
                 number=value["number"],

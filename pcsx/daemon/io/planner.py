@@ -26,7 +26,6 @@ from pcsx.daemon.controller.scheduler_faults import HANG_MS
 from pcsx.daemon.effects import ComputeStatus, PlanTransition, PrepareLoss, TryPlan
 from pcsx.daemon.events import Planned, PlanTried, StatusComputed
 from pcsx.daemon.io.worker import HEADER, Frame, WorkerProcess
-from pcsx.pe.transition import Transition
 
 IDLE_S: Final = 5.0
 """The worker is told that the cluster is idle this long after the last plan."""
@@ -279,7 +278,7 @@ class Planner:
         self._feed(
             Planned(
                 job,
-                transition=Transition.from_bytes(brief_transition),
+                transition=pickle.loads(brief_transition),
                 failure="",
                 read=packed_cib,
                 decided=packed_decision,

@@ -26,6 +26,7 @@ from pcsx.cib.document import Cib
 from pcsx.daemon.effects import StoreNewCluster, WriteDecision, WriteIdentity
 from pcsx.daemon.events import BootRecord
 from pcsx.daemon.io import disk, hardware
+from pcsx.daemon.io.old_decisions import convert_decision
 from pcsx.daemon.state.stored_cib import stored_cib
 from pcsx.errors import Failed
 from pcsx.ring.config import Address, RingConfig
@@ -242,9 +243,16 @@ class StateDirectory:
         """Return (head, body) of each readable decision from `write_decision`, the oldest first."""
         decisions: list[tuple[bytes, bytes]] = []
         directory = self.path / cluster / _DECISIONS
-        for head in sorted(directory.glob("*.json"), key=lambda file: file.stat().st_mtime_ns):
-            with contextlib.suppress(OSError):
-                decisions.append((head.read_bytes(), head.with_suffix(".body").read_bytes()))
+        for head_file in sorted(directory.glob("*.json"), key=lambda file: file.stat().st_mtime_ns):
+            body_file = head_file.with_suffix(".body")
+            with contextlib.suppress(OSError):  # on a full disk, the next start converts it again
+                stored = head_file.read_bytes(), body_file.read_bytes()
+                converted = convert_decision(*stored)
+                decisions.append(converted or stored)
+                if converted:
+                    head, body = converted
+                    write_atomically(body_file, body)
+                    write_atomically(head_file, head)
         return tuple(decisions)
 
     def write_fence_evidence(self, text: str) -> None:

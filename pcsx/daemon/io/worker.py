@@ -40,7 +40,7 @@ from pcsx.pe.explain.brief import brief
 from pcsx.pe.incremental.loss_plans import LossPlans
 from pcsx.pe.incremental.replan import Replanner
 from pcsx.pe.simulation.trial import try_plan
-from pcsx.pe.transition import Transition
+from pcsx.pe.transition_json import encode_transition
 from pcsx.system.realtime import die_with_parent
 
 HEADER: Final = struct.Struct(">BQI")
@@ -64,7 +64,7 @@ class _PlanReply(NamedTuple):
     """The result of a plan. `Planner._on_planned` takes the fields in this order."""
 
     brief_transition: bytes
-    """The transition, with only the reasons that the controller needs."""
+    """The pickled transition, with only the reasons that the controller needs."""
     packed_cib: bytes
     """The scheduler's input, compressed for storage; empty if the plan has no actions."""
     packed_decision: bytes
@@ -182,7 +182,7 @@ def _serve(sock: socket.socket, state_of: StatusFunction) -> None:
         answer, until_s = _compute_plan(mirror, replanner, compressor, wall, ())
         if answer.failure:
             return None
-        actions = Transition.from_bytes(answer.brief_transition).actions
+        actions = pickle.loads(answer.brief_transition).actions
         name = loss.state.uname
         fences = any(action.task == "stonith" and action.node == name for action in actions)
         return answer, until_s, fences
@@ -282,10 +282,10 @@ def _compute_plan(
     except Exception as error:  # a scheduler bug must not bring down the cluster
         return _PlanReply(b"", compressor.pack(cib), b"", frozenset(), _format_failure(error)), None
     until_s = transition.recheck_at_s
-    short = brief(transition).to_bytes()
+    short = pickle.dumps(brief(transition))
     if not transition.actions:
         return _PlanReply(short, b"", b"", replanner.unmanaged), until_s
-    decided = packed(transition.to_bytes())
+    decided = packed(encode_transition(transition).encode())
     return _PlanReply(short, compressor.pack(cib), decided, replanner.unmanaged), until_s
 
 

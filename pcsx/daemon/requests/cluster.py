@@ -6,7 +6,6 @@ stopped are not in the ring, but their daemons still run, and are contacted over
 
 from __future__ import annotations
 
-import base64
 import json
 from collections.abc import Callable, Mapping
 from dataclasses import asdict
@@ -38,7 +37,7 @@ from pcsx.daemon.state import messages
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.errors import Failed, Finding, NoCluster, NotAuthorised, PcsxError, Refused
 from pcsx.pe.output.masking import mask_transition
-from pcsx.pe.transition import Transition
+from pcsx.pe.transition_json import decode_transition, encode_transition
 from pcsx.protocol import (
     Accept,
     AcceptAnswer,
@@ -435,7 +434,7 @@ def transitions(context: RequestContext, request: Transitions, now: Now) -> list
 
     for decision in member.decisions.kept:
         if decision.number == request.number:
-            read = partial(_decision_json, context, decision)
+            read = partial(_decision_json, context, decision, reads_json=request.reads_json)
             return context.with_rights(read, lambda reply, _: context.ok(reply), now)
     if dc:
         return list(member.forwards.send(dc, payload, caller, context.answer, now))
@@ -460,11 +459,11 @@ def _decision_rows(member: Member) -> list[TransitionSummary]:
     ]
 
 
-def _readable_decision(context: RequestContext, decision: Decision) -> tuple[str, bytes]:
+def _readable_decision(context: RequestContext, decision: Decision) -> tuple[str, str]:
     """Return the input and the transition of *decision*, as the user may see them."""
     subject = context.subject
     present = context.member.ledger.replica.cib
-    transition = decision.transition_bytes()
+    transition = decision.transition_json()
     if may_write_everything(present, subject):
         return decision.document(), transition
 
@@ -481,11 +480,13 @@ def _readable_decision(context: RequestContext, decision: Decision) -> tuple[str
     }
     if transition:
         mask = partial(withheld, private=private)
-        transition = mask_transition(Transition.from_bytes(transition), mask).to_bytes()
+        transition = encode_transition(mask_transition(decode_transition(transition), mask))
     return past.to_bytes().decode(), transition
 
 
-def _decision_json(context: RequestContext, decision: Decision) -> dict[str, object]:
+def _decision_json(
+    context: RequestContext, decision: Decision, *, reads_json: bool
+) -> dict[str, object]:
     document, transition = _readable_decision(context, decision)
     result: dict[str, object] = {
         "number": decision.number,
@@ -493,8 +494,13 @@ def _decision_json(context: RequestContext, decision: Decision) -> dict[str, obj
         "wall": decision.wall.isoformat(),
         "outcome": decision.outcome or "running",
         "cib": document,
-        "transition": base64.b64encode(transition).decode(),
+        "result": transition,
+        "transition": "",
     }
+    # A 0.7.0 command expects a pickle in `transition`, and without one it prints the outcome.
+    if not reads_json:
+        result["outcome"] = f"{result['outcome']} (upgrade pcsx to see the result)"
+
     if context.was_forwarded and len(json.dumps(result)) > _FORWARDED_MAX:
         raise Failed(
             f"transition {decision.number} is too large to transfer between nodes",

@@ -184,7 +184,7 @@ def replay(run: Run, words: list[str]) -> None:
         )
         return
 
-    same = replayed.canonical() == past.transition.canonical()
+    same = replayed == past.transition
     run.give({"number": past.number, "same": same, "actions": len(replayed.actions)})
     if same:
         run.print(
@@ -206,4 +206,11 @@ def replay(run: Run, words: list[str]) -> None:
 def _load_transition(run: Run, words: list[str], more: list[str] | None = None) -> StoredTransition:
     if len(words) != 1 or len(more or ()) > 1 or not words[0].isdecimal() or not int(words[0]):
         raise args.misused(run.usage)
-    return past_decision(run, int(words[0]))
+
+    past = past_decision(run, int(words[0]))
+    if past.why_unreadable:
+        raise Failed(
+            f"the result of transition {past.number} cannot be read, because {past.why_unreadable}",
+            "Run the command again when all nodes run the same release.",
+        )
+    return past

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import base64
+from dataclasses import replace
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
@@ -11,6 +11,7 @@ from pcsx.cib.evaluate import integer_of, moment_of
 from pcsx.common.lean import dataclass
 from pcsx.errors import Usage
 from pcsx.pe.transition import Transition
+from pcsx.pe.transition_json import decode_transition
 
 if TYPE_CHECKING:
     from pcsx.shell.core.run import Run
@@ -20,14 +21,15 @@ if TYPE_CHECKING:
 class StoredTransition:
     """A stored decision of the scheduler: its input, its time and its result.
 
-    The transition is None if the decision was not completed.
+    The transition is None if the scheduler failed, or if there is a `why_unreadable`.
     """
 
     number: int
     cib: Cib
     wall: datetime
     outcome: str
-    transition: Transition | None
+    transition: Transition | None = None
+    why_unreadable: str = ""
 
 
 def past_decision(run: Run, number: int) -> StoredTransition:
@@ -35,15 +37,19 @@ def past_decision(run: Run, number: int) -> StoredTransition:
     from pcsx.protocol import Transitions
 
     run.live_only("transitions are available only from a running daemon")
-    answer = run.source.call(Transitions(number))
-    encoded = base64.b64decode(answer["transition"])
-    return StoredTransition(
-        number,
-        Cib.from_bytes(answer["cib"].encode()),
-        datetime.fromisoformat(answer["wall"]),
-        answer["outcome"],
-        Transition.from_bytes(encoded) if encoded else None,
-    )
+    answer = run.source.call(Transitions(number, reads_json=True))
+    cib = Cib.from_bytes(answer["cib"].encode())
+    past = StoredTransition(number, cib, datetime.fromisoformat(answer["wall"]), answer["outcome"])
+
+    # A 0.7.0 node sends a pickle instead, which could run any code if it were loaded.
+    if "result" not in answer:
+        return replace(past, why_unreadable=f"the daemon on {answer['node']} is from pcsx 0.7")
+    if not answer["result"]:
+        return past
+    try:
+        return replace(past, transition=decode_transition(answer["result"]))
+    except ValueError as error:
+        return replace(past, why_unreadable=str(error))
 
 
 def past(run: Run, number: int) -> tuple[Cib, datetime]:

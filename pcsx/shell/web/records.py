@@ -86,7 +86,7 @@ def decided_state(client: Client, moment_ms: int) -> tuple[int, Overview]:
     number = decision_at(client.call(Transitions())["transitions"], moment_ms)
     if not number:
         raise Failed("the cluster state at that time is no longer available")
-    record = client.call(Transitions(number))
+    record = client.call(Transitions(number, reads_json=True))
     cib = Cib.from_bytes(record["cib"].encode())
     wall = datetime.fromisoformat(record["wall"])
     return int(wall.timestamp() * 1000), overview_of(status_object(cib, None, wall)[0])

@@ -9,7 +9,7 @@ from pcsx.daemon.controller.past_decisions import INTERRUPTED, KEPT_MAX, Decisio
 from pcsx.daemon.effects import WriteDecision
 from pcsx.daemon.events import Planned
 from pcsx.pe.schedule import schedule
-from pcsx.pe.transition import Transition
+from pcsx.pe.transition_json import decode_transition
 from tests.pe.small import NOON, cluster, primitive, started
 from tests.sim.cluster import planned_of
 
@@ -28,12 +28,12 @@ def kept() -> Decisions:
 def test_a_kept_decision_replayed_comes_to_the_same_bytes() -> None:
     decision = kept().kept[0]
     again = schedule(Cib.from_bytes(decision.document().encode()), decision.wall)
-    assert again.canonical() == Transition.from_bytes(decision.transition_bytes()).canonical()
+    assert again == decode_transition(decision.transition_json())
 
 
 def test_a_decision_on_another_document_comes_to_other_bytes() -> None:
     other = schedule(cluster(primitive("web"), nodes="a b c"), NOON)
-    assert other.canonical() != Transition.from_bytes(kept().kept[0].transition_bytes()).canonical()
+    assert other != decode_transition(kept().kept[0].transition_json())
 
 
 def test_a_decision_names_what_it_fences_and_what_it_changes() -> None:
@@ -104,4 +104,4 @@ def test_a_run_that_broke_off_is_kept_with_what_it_read() -> None:
     decisions.record_job(3, NOON)
     decisions.store_failure(Planned(3, None, "ValueError: x", packed(CIB.packed())))
     assert decisions.kept[0].document() == CIB.packed().decode()
-    assert decisions.kept[0].transition_bytes() == b""
+    assert decisions.kept[0].transition_json() == ""

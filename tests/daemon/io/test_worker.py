@@ -26,7 +26,7 @@ from pcsx.daemon.io.worker import WorkerProcess
 from pcsx.pe.incremental.loss_plans import LossPlans
 from pcsx.pe.read import working_set
 from pcsx.pe.schedule import schedule
-from pcsx.pe.transition import Transition
+from pcsx.pe.transition_json import decode_transition
 from pcsx.status.build import state_of
 from tests.pe import small
 from tests.pe.small import NOON
@@ -104,8 +104,8 @@ def test_a_worker_answers_each_situation_as_the_engine_would() -> None:
             assert planned.job == job and planned.transition is not None
             assert planned.transition == replace(expected, reasons=())
             if expected.actions:
-                kept = Transition.from_bytes(zlib.decompress(planned.decided))
-                assert kept.canonical() == expected.canonical()
+                kept = decode_transition(zlib.decompress(planned.decided).decode())
+                assert kept == expected
                 assert zlib.decompress(planned.read) == situation.document().packed()
             else:
                 assert planned.read == planned.decided == b""

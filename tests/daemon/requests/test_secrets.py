@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import base64
 from dataclasses import astuple
 
 import pytest
@@ -89,7 +88,7 @@ def read_everything(cluster, at, caller):
     for row in asked(cluster, at, ask.Transitions(), caller)["ok"]["transitions"]:
         decision = asked(cluster, at, ask.Transitions(row["number"]), caller)["ok"]
         inputs += decision["cib"]
-        transitions += str(base64.b64decode(decision["transition"]))
+        transitions += decision["result"]
     return [*texts, inputs, transitions]
 
 

@@ -496,7 +496,7 @@ from pcsx.shell.preview.explain import CibExplanation
 from tests.pe.small import NOON
 explain_cib = CibExplanation(Cib.from_bytes(sys.stdin.buffer.read()), NOON, root=cli.root)
 print("\\n".join(explain_cib.of_resource("web") + explain_cib.of_node("b")))
-print(explain_cib.transition.canonical().decode())
+print(repr(explain_cib.transition))
 """
 
 

@@ -42,7 +42,7 @@ def _follow(cib: Cib, seed: int, edits: int) -> int:
         wall += timedelta(seconds=rng.choice((0, 1, 50)))
         planned = replanner.plan(cib, wall, changed=changed)
         local += replanner.was_incremental
-        assert planned.canonical() == schedule(cib, wall).canonical(), (seed, step)
+        assert planned == schedule(cib, wall), (seed, step)
     return local
 
 

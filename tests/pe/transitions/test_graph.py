@@ -15,7 +15,7 @@ from pcsx.pe.flags import (
     UNLESS_FIRST_MIGRATES,
 )
 from pcsx.pe.model import Action, WorkingSet
-from pcsx.pe.transition import Transition
+from pcsx.pe.transition_json import decode_transition, encode_transition
 from pcsx.pe.transitions.graph import enters, inputs_of, is_input, merge_links
 from tests.pe.assign.build import add_primitive, cluster
 from tests.pe.small import Decision, primitive
@@ -111,7 +111,7 @@ def test_room_is_made_on_one_node_at_a_time(work: WorkingSet, kind: int) -> None
 
 def test_a_transition_survives_the_way_between_processes() -> None:
     decision = Decision(document(primitive("x", ops="monitor=10s"), probed=False))
-    assert Transition.from_bytes(decision.transition.to_bytes()) == decision.transition
+    assert decode_transition(encode_transition(decision.transition)) == decision.transition
 
 
 def test_every_input_is_in_the_transition_and_none_is_double() -> None:
