@@ -681,7 +681,7 @@ def test_process_states_have_one_reader():
 
 
 def test_mount_tables_have_one_reader():
-    readers = count_by_module(re.compile(r"""/mountinfo["']|\[0-7\]\{3\}|\\\\040"""))
+    readers = count_by_module(re.compile(r"""/mountinfo["']|\(\[0-7\]\{3\}\)|\\\\040"""))
     assert readers.keys() == {"pcsx.system.mounts", "pcsx.text.mount_table"}
     assert not count_by_module(re.compile(r'(?m)^(?!.*parse_mounts\().*/mounts"'))
 
@@ -730,4 +730,14 @@ def test_pickles_stay_in_private_pipes():
         "pcsx.daemon.io.loss_planning",
         "pcsx.tools.local.limits",
         "pcsx.daemon.io.old_decisions",  # converts them, and loads no class
+    }
+
+
+def test_agents_write_their_records_only_by_compare_and_swap():
+    users = count_by_module(re.compile("--type=crm_config"))
+    assert {name: count for name, count in users.items() if name.startswith("pcsx.services")} == {
+        "pcsx.services.ocf.records": 1,
+        "pcsx.services.ocf.handover": 1,  # deletes the records of a released database
+        "pcsx.services.postgresql.agent.cluster": 1,  # reads whether fencing is enabled
+        "pcsx.services.redis.agent.cluster": 1,  # reads and resets an administrator's choice
     }

@@ -1,13 +1,16 @@
 """Records that an agent commits to the cluster's log, and replaces only if nobody else has.
 
-A record is a cluster property. Its name begins with the `record_prefix` of its service.
+A record is a cluster property, named after its resource or with the `record_prefix` of its service.
 """
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from collections.abc import Callable
+from typing import Final, NamedTuple
 
 from pcsx.services.ocf.tools import OutdatedValue, call_tool
+
+_ATTEMPTS: Final = 5
 
 
 class StoredRecord(NamedTuple):
@@ -35,6 +38,18 @@ class StoredRecord(NamedTuple):
         except OutdatedValue:
             return False
         return True
+
+    def update(self, change: Callable[[str], str]) -> None:
+        """Commit what *change* makes of the value. If somebody else was faster, it is asked again.
+
+        It can raise `OutdatedValue` to give up. Without quorum, this raises `ActionFailed`.
+        """
+        for _ in range(_ATTEMPTS):
+            old = self.read()
+            new = change(old)
+            if new == old or self.replace(old, new):
+                return
+        raise OutdatedValue(f"other nodes keep changing {self.name}")
 
     def _call(self, *arguments: str) -> str:
         place = ("--type=crm_config", f"--set-name={self.set_id}", f"--name={self.name}")

@@ -19,7 +19,9 @@ from typing import Final
 from pcsx.common.health import OFFSET_PREFIX, AgentHealth, Condition, ReplicaState, critical
 from pcsx.services.ocf.call import ActionFailed, as_caller, get_parameter
 from pcsx.services.ocf.files import remove, write
+from pcsx.services.ocf.records import StoredRecord
 from pcsx.services.ocf.tools import (
+    OutdatedValue,
     call_tool,
     publish_attribute,
     publish_health,
@@ -47,13 +49,17 @@ Requests = dict[tuple[str, str], str]
 """The values of administrators' requests, by node and request. Each is a node attribute."""
 
 
+def _parse_stray_timeline(system: str, text: str) -> int:
+    stored_system, _, timeline = text.partition(" ")
+    return int(timeline) if stored_system == system and timeline.isdecimal() else 0
+
+
 class Cluster:
     """The cluster, as one call of the agent sees it."""
 
     def __init__(self, parameters: Parameters) -> None:
         self._resource = parameters.resource
         self._node = parameters.node
-        self._property = ("--type=crm_config", "--set-name=pcsx-postgresql")
         self.force = f"{self._resource}-force"
         """The node attribute by which an administrator accepts the loss of commits."""
         self.forget = f"pcsx property unset {self._resource}-record"
@@ -69,81 +75,97 @@ class Cluster:
         """Return the path of a file that only the caller can access, and that is not on a disk."""
         return f"{self._started}.{name}"
 
-    def _read_property(self, name: str) -> str:
-        arguments = (f"--name={self._resource}-{name}", "--query", "--quiet")
-        return call_tool("crm_attribute", *self._property, *arguments)
-
-    def _write_property(self, name: str, value: str) -> None:
-        change = f"--update={value}" if value else "--delete"
-        call_tool("crm_attribute", *self._property, f"--name={self._resource}-{name}", change)
+    def _property(self, name: str) -> StoredRecord:
+        return StoredRecord("pcsx-postgresql", f"{self._resource}-{name}")
 
     def record(self) -> DatabaseRecord | None:
         """Return this node's copy of the record, which may be stale, or None."""
-        return record_of(self._read_property("record"))
+        return record_of(self._property("record").read())
 
     def newest_record(self) -> DatabaseRecord | None:
         """Return the latest committed record. A write brings this node's copy up to date."""
-        self._write_property("read-by", f"{self._node} {time.time():.3f}")
+        self._property("read-by").update(lambda _: f"{self._node} {time.time():.6f}")
         return self.record()
 
-    def store(self, record: DatabaseRecord) -> None:
-        """Commit *record*; raise `ActionFailed` without quorum."""
-        self._write_property("record", record.text())
+    def store(self, record: DatabaseRecord, *, replacing: DatabaseRecord | None) -> None:
+        """Commit *record* in place of the one that it is based on, or raise `ActionFailed`."""
+
+        def change(text: str) -> str:
+            # Otherwise a former primary that was delayed could overwrite its successor's record.
+            if record_of(text) != replacing:
+                raise OutdatedValue("the database's record has been changed in the meantime")
+            return record.text()
+
+        self._property("record").update(change)
 
     # Release 0.3 rejects a record with additional fields, so these are separate properties.
 
+    def _store_beside(self, record: DatabaseRecord, name: str, text: str) -> None:
+        """Commit a property that only the primary in *record* may write."""
+
+        def change(_old: str) -> str:
+            # A successor commits its record first. If that is not here yet, neither is its value
+            # of this property, so the swap fails, and this is asked again.
+            current = self.record()
+            if current is None or current.primary != record.primary:
+                raise OutdatedValue(f"{record.primary} is no longer the recorded primary")
+            return text
+
+        self._property(name).update(change)
+
     def quorum(self, record: DatabaseRecord) -> int:
         """Return how many of the replicas in *record* are sure to have each acknowledged commit."""
-        count, _, digest = self._read_property("record-quorum").partition(" ")
+        count, _, digest = self._property("record-quorum").read().partition(" ")
         return int(count) if digest == record.digest() and re.fullmatch("[1-9][0-9]?", count) else 1
 
     def store_quorum(self, record: DatabaseRecord, quorum: int) -> None:
         """Commit the *quorum*. It is valid only as long as *record* is unchanged."""
-        self._write_property("record-quorum", f"{quorum} {record.digest()}" if quorum > 1 else "")
+        text = f"{quorum} {record.digest()}" if quorum > 1 else ""
+        self._store_beside(record, "record-quorum", text)
 
     def stray_timeline(self, system: str) -> int:
         """Return the highest timeline that a manual promotion has created in *system*, or 0."""
-        stored_system, _, timeline = self._read_property("record-stray").partition(" ")
-        return int(timeline) if stored_system == system and timeline.isdecimal() else 0
+        return _parse_stray_timeline(system, self._property("record-stray").read())
 
     def note_stray_timeline(self, system: str, timeline: int) -> None:
         """Keep later promotions from reusing *timeline*, whose files may be in the WAL archive."""
-        if timeline > self.stray_timeline(system):
-            self._write_property("record-stray", f"{system} {timeline}")
+        self._property("record-stray").update(
+            lambda old: f"{system} {max(timeline, _parse_stray_timeline(system, old))}"
+        )
 
     def primary_position(self, record: DatabaseRecord) -> WalPoint:
         """Return the last position that an asynchronous primary has stored, or `ORIGIN`."""
-        system, _, text = self._read_property("record-position").partition(" ")
+        system, _, text = self._property("record-position").read().partition(" ")
         point = parse_point(text)
         return point if system == record.system and point.timeline <= record.timeline else ORIGIN
 
     def store_primary_position(self, record: DatabaseRecord, point: WalPoint) -> None:
         """Commit the primary's position."""
-        self._write_property("record-position", f"{record.system} {point.text()}")
+        self._store_beside(record, "record-position", f"{record.system} {point.text()}")
 
     def nodes_to_verify(self, record: DatabaseRecord) -> Nodes:
         """Return the nodes that may have become the primary since *record* was written.
 
         There are none, unless pcsx has taken *record* from a backup because the cluster had none.
         """
-        listed, _, restored = self._read_property("record-restored").partition(" ")
+        listed, _, restored = self._property("record-restored").read().partition(" ")
         if record_of(restored) != record:
             return frozenset()
         return frozenset((*listed.removeprefix("nodes=").split(","), *self.addresses)) - {""}
 
     def note_verified(self) -> None:
         """Commit that the record is up to date, even if it has come from a backup."""
-        if self._read_property("record-restored"):
-            self._write_property("record-restored", "")
+        self._property("record-restored").update(lambda _: "")
 
     def promotions(self, system: str) -> list[Promotion]:
         """Return the recent promotions of the database *system* that may have left WAL behind."""
-        return parse_promotions(system, self._read_property("record-promotions"))
+        return parse_promotions(system, self._property("record-promotions").read())
 
     def add_promotion(self, system: str, promotion: Promotion) -> None:
         """Append *promotion* to the committed list."""
-        text = format_promotions(system, [*self.promotions(system), promotion])
-        self._write_property("record-promotions", text)
+        self._property("record-promotions").update(
+            lambda old: format_promotions(system, [*parse_promotions(system, old), promotion])
+        )
 
     @cached_property
     def addresses(self) -> dict[str, str]:
@@ -177,11 +199,11 @@ class Cluster:
 
     def claim_stall_failover(self, interval_s: float) -> bool:
         """Commit the time of a failover after a stall, unless there was one in *interval_s*."""
-        last = self._read_property("record-stalled")
+        stalled = self._property("record-stalled")
+        last = stalled.read()
         if last.isdecimal() and abs(time.time() - int(last)) < interval_s:
             return False
-        self._write_property("record-stalled", f"{time.time():.0f}")
-        return True
+        return stalled.replace(last, f"{time.time():.0f}")
 
     def running_nodes(self) -> Nodes:
         """Return the other nodes that run the resource. Monitors lack this data, and get none."""

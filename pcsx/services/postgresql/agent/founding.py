@@ -161,9 +161,8 @@ def create_first_database(server: LocalServer, cluster: Cluster) -> None:
     server.configuration.disable_in_auto_file(RECOVERY_LEFTOVERS)
     server.configure()
     create_role(server)
-    cluster.store(
-        DatabaseRecord(server.system(), parameters.node, NO_NODES, parameters.mode == "async")
-    )
+    record = DatabaseRecord(server.system(), parameters.node, NO_NODES, parameters.mode == "async")
+    cluster.store(record, replacing=None)
 
 
 def _run_initdb(server: LocalServer) -> None:

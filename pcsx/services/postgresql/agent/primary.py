@@ -92,7 +92,7 @@ class PrimaryRole:
             self._cluster.add_promotion(record.system, promotion)
             self._expire_requests(None)
 
-        self._cluster.store(record)
+        self._cluster.store(record, replacing=previous)
         self._evidence.note_promotion(record.system, timeline)
         self._evidence.reset(record.system, source.replay_position)
         skipped = range(source.timeline + 1, timeline)
@@ -111,7 +111,7 @@ class PrimaryRole:
         # It differs if `restore_command` has found a history file with the planned number.
         if actual_timeline != timeline:
             self._evidence.note_promotion(record.system, actual_timeline)
-            self._cluster.store(record._replace(timeline=actual_timeline))
+            self._cluster.store(record._replace(timeline=actual_timeline), replacing=record)
         with contextlib.suppress(OSError):  # it is published again before it matters, as a standby
             self._evidence.publish(record.system)
         return SCORE, AgentHealth("primary")
@@ -246,7 +246,9 @@ class PrimaryRole:
             # List only one, because a promotion waits for all that are listed.
             preferred = (complete & successors) or complete
             replicas = frozenset(sorted(preferred)[:1])
-            self._cluster.store(record._replace(replicas=replicas, is_async=False))
+            self._cluster.store(
+                record._replace(replicas=replicas, is_async=False), replacing=record
+            )
 
     def check(self, *, may_act: bool = True) -> Report:
         """Return score and health. With *may_act*, also update the synchronous standbys.
@@ -307,8 +309,9 @@ class PrimaryRole:
 
         is_async = self._parameters.mode == "async"
         if record is None or verdict == election.REPAIR or record.is_async != is_async:
+            previous = record
             record = DatabaseRecord(system, self._me, NO_NODES, is_async, timeline)
-            self._cluster.store(record)
+            self._cluster.store(record, replacing=previous)
 
         if not primary.was_promoted:  # by release 0.3, or as the initial primary
             self._evidence.note_promotion(system, timeline)

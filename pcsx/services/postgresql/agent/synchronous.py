@@ -124,8 +124,9 @@ class SynchronousStandbys:
             if quorum > 1:
                 self._cluster.store_quorum(record, 1)
             if record.replicas != step.value.nodes:
+                previous = record
                 record = record._replace(replicas=step.value.nodes)
-                self._cluster.store(record)
+                self._cluster.store(record, replacing=previous)
             quorum = step.value.quorum
             if quorum > 1:
                 self._cluster.store_quorum(record, quorum)

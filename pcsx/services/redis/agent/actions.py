@@ -193,7 +193,8 @@ class RedisAgent:
         with contextlib.suppress(ActionFailed):  # a failed stop would get the node fenced
             record, _ = self.cluster.read_record()
             if record.term and record.primary == self.node and self.node not in record.durable:
-                self.cluster.store_record(record._replace(durable=record.durable | {self.node}))
+                updated = record._replace(durable=record.durable | {self.node})
+                self.cluster.store_record(updated, replacing=record)
 
     def monitor(self) -> int:
         """Return the role, and report score and health. A probe leaves the server as it is."""
@@ -391,13 +392,14 @@ class RedisAgent:
             n: copy for n, copy in self.cluster.read_copies().items() if copy.phase == "primary"
         }
 
-    def _store_record(self, record: PrimaryRecord, term: int) -> None:
+    def _store_record(self, record: PrimaryRecord, term: int, *, is_chosen: bool = False) -> None:
         known = {node: copy for node, copy in self.cluster.read_copies().items() if copy.replid}
         # A node stays listed as durable until a copy that it has published says otherwise.
-        unreported = record.durable - known.keys()
+        # An administrator who has chosen this node has given up the others.
+        unreported = frozenset() if is_chosen else record.durable - known.keys()
         durable = unreported | {node for node, copy in known.items() if copy.is_durable}
         if (updated := PrimaryRecord(term, self.node, durable)) != record:
-            self.cluster.store_record(updated)
+            self.cluster.store_record(updated, replacing=record)
 
     def _check_replica(self) -> tuple[int | None, AgentHealth]:
         """Follow the primary. If there is none, detach and take part in the election."""
@@ -575,7 +577,7 @@ class RedisAgent:
             copies = self.cluster.read_copies()
             term = 1 + max(record.term, self.history.copy.term, *(c.term for c in copies.values()))
             # Recorded first, or a crash would leave the cluster trusting the previous primary.
-            self._store_record(PrimaryRecord() if chosen else record, term)
+            self._store_record(record, term, is_chosen=bool(chosen))
             self.client.call("REPLICAOF", "NO", "ONE")
             self.history.copy = self.history.copy._replace(phase="primary", term=term, is_live=True)
             self.cluster.remember(self.history.text())

@@ -12,7 +12,13 @@ from pcsx.common.health import OFFSET_PREFIX, AgentHealth, format_offset
 from pcsx.services.ocf.call import ActionFailed, as_caller
 from pcsx.services.ocf.files import read, write
 from pcsx.services.ocf.records import StoredRecord
-from pcsx.services.ocf.tools import call_tool, publish_attribute, publish_health, publish_score
+from pcsx.services.ocf.tools import (
+    OutdatedValue,
+    call_tool,
+    publish_attribute,
+    publish_health,
+    publish_score,
+)
 
 from .client import Info
 from .election import DataCopy, PrimaryRecord
@@ -29,6 +35,13 @@ class TlsOffer(NamedTuple):
     """In PEM; empty if the administrator's CA has signed it."""
 
 
+def _parse_record(text: str) -> PrimaryRecord | None:
+    fields = re.match(r"term=(\d+) primary=(\S+) durable=(\S*)", text)
+    if fields is None:
+        return None
+    return PrimaryRecord(int(fields[1]), fields[2], frozenset(fields[3].split(",")) - {""})
+
+
 class SharedState:
     """The cluster, as one call of the agent sees it."""
 
@@ -38,6 +51,7 @@ class SharedState:
         """The property by which an administrator chooses a node, or the stock agent its primary."""
         directory = os.environ.get("PCSX_RUN_DIR") or os.environ.get("HA_RSCTMP", "/run")
         self.state_prefix = f"{directory}/agents/redis-{self._resource}"
+        self._record = StoredRecord("redis_replication", f"{self._resource}-data-status")
         self._file = f"{self.state_prefix}.history"
 
     def recall(self) -> str:
@@ -55,19 +69,25 @@ class SharedState:
 
     def read_record(self) -> tuple[PrimaryRecord, str]:
         """Return the record, and the node that an administrator has chosen, if any."""
-        text = self._property(f"{self._resource}-data-status", "--query", "--quiet")
+        record = _parse_record(self._record.read())
         chosen = self._property(self.choice, "--query", "--quiet")
         chosen = "" if chosen == _NO_CHOICE else chosen
-        if not (fields := re.match(r"term=(\d+) primary=(\S+) durable=(\S*)", text)):
+        if record is None:
             return PrimaryRecord(0, chosen, frozenset(chosen.split())), ""
-        durable = frozenset(fields[3].split(",")) - {""}
-        return PrimaryRecord(int(fields[1]), fields[2], durable), chosen
+        return record, chosen
 
-    def store_record(self, record: PrimaryRecord) -> None:
-        """Commit *record*; raise `ActionFailed` without quorum."""
-        durable = ",".join(sorted(record.durable))
-        update = f"--update=term={record.term} primary={record.primary} durable={durable}"
-        self._property(f"{self._resource}-data-status", "--set-name=redis_replication", update)
+    def store_record(self, record: PrimaryRecord, *, replacing: PrimaryRecord) -> None:
+        """Commit *record* in place of the one that it is based on, or raise `ActionFailed`."""
+
+        def change(text: str) -> str:
+            # Otherwise a former primary that was delayed could overwrite its successor's record.
+            # Only the fields count, because `confirm_primary` changes the rest at any time.
+            if _parse_record(text) != (replacing if replacing.term else None):
+                raise OutdatedValue("the record of the primary has been changed in the meantime")
+            durable = ",".join(sorted(record.durable))
+            return f"term={record.term} primary={record.primary} durable={durable}"
+
+        self._record.update(change)
 
     def confirm_primary(self, node: str) -> bool:
         """Return whether no other node can replace *node* now. Raise `ActionFailed` without quorum.
@@ -78,13 +98,12 @@ class SharedState:
         if self._property("no-quorum-policy", "--query", "--quiet") == "ignore":
             return True
 
-        stored = StoredRecord("redis_replication", f"{self._resource}-data-status")
-        old = stored.read()
+        old = self._record.read()
         if f" primary={node} " not in old:
             return False
 
         record = old.partition(" confirmed=")[0]
-        return stored.replace(old, f"{record} confirmed={os.urandom(4).hex()}")
+        return self._record.replace(old, f"{record} confirmed={os.urandom(4).hex()}")
 
     def clear_choice(self) -> None:
         """Withdraw the choice. The property stays, or `pcsx property set` would not accept it."""

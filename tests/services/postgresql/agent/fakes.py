@@ -249,7 +249,8 @@ class FakeCluster:
 
     newest_record = record
 
-    def store(self, record) -> None:
+    def store(self, record, *, replacing) -> None:
+        assert replacing == self._world.record, "the cluster would refuse this write"
         self._world.record = record
 
     def quorum(self, record) -> int:

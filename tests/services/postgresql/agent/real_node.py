@@ -32,6 +32,7 @@ for word; do case $word in --name=*) name=${word#*=} ;; esac; done
 file=$(dirname "$0")/../attributes/$name
 for word; do
     case $word in
+    --expect=*) [ "$(cat "$file" 2>/dev/null)" = "${word#*=}" ] || exit 103 ;;
     --update=*) printf %s "${word#*=}" >"$file" ;;
     --delete) rm -f "$file" ;;
     --query) cat "$file" 2>/dev/null || exit 105 ;;

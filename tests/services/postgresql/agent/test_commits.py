@@ -28,6 +28,7 @@ class Primary:
         monkeypatch.setattr(commits, "time", SimpleNamespace(monotonic=lambda: self.now_s))
         monkeypatch.setattr("pcsx.services.postgresql.agent.cluster.call_tool", self._call_tool)
         monkeypatch.setattr("pcsx.services.ocf.tools.call_tool", self._call_tool)
+        monkeypatch.setattr("pcsx.services.ocf.records.call_tool", self._call_tool)
         self.cluster = Cluster(SimpleNamespace(resource="db", node="n1"))
         self.watch = CommitWatch(
             SimpleNamespace(parameters=SimpleNamespace(timeout_s=30)), self.cluster

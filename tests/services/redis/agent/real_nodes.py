@@ -41,7 +41,9 @@ case $* in *--all*)
 esac
 for word; do
     case $word in
-    --expect=*) [ ! -e "$folder/no-quorum" ] || exit 102 ;;
+    --expect=*)
+        [ ! -e "$folder/no-quorum" ] || exit 102
+        [ "$(cat "$folder/$name@$node" 2>/dev/null)" = "${word#*=}" ] || exit 103 ;;
     --update=*) printf '%s\\n' "${word#*=}" >"$folder/$name@$node" ;;
     --delete) rm -f "$folder/$name@$node" ;;
     --query) cat "$folder/$name@$node" 2>/dev/null || exit 105 ;;
