@@ -14,13 +14,11 @@ from pcsx.common.lean import dataclass
 from pcsx.daemon.settings_file import settings_in
 from pcsx.errors import Finding, Refused
 from pcsx.ring.config import DEFAULT_PORT
-from pcsx.text.saved_text import UNSEEN
 
 ENVIRONMENT_PREFIX: Final = "PCSX_"
 """The prefix of variables. The setting `state_dir` is `PCSX_STATE_DIR`."""
 ALL_ADDRESSES: Final = ("", "0.0.0.0", "::")
 """The values of `address` that mean all addresses."""
-_STRIP_INVISIBLE: Final = str.maketrans("", "", UNSEEN)
 
 BOOTSTRAP_KEY = "/etc/pcsx/bootstrap.key"
 
@@ -88,7 +86,7 @@ def read_settings(
             kind = f"{source}: setting"
             findings.append(Finding.no_such("settings-unknown", kind, key, types, hint))
         else:
-            cleaned = value.translate(_STRIP_INVISIBLE).strip() if isinstance(value, str) else value
+            cleaned = value.strip() if isinstance(value, str) else value
             _validate_and_set(values, key, cleaned, source, findings)
 
     for key in types:
@@ -120,7 +118,7 @@ def _validate_and_set(
     if type(value) is not expected:
         text = f"{source}: {key} must be {_TYPE_NAMES[expected]}, not {value!r}"
         findings.append(Finding.error("settings-type", key, text))
-    elif isinstance(value, str) and not _is_text(value):
+    elif isinstance(value, str) and not value.isprintable():
         text = f"{source}: {key} contains a control character or invalid UTF-8: {value!a}"
         findings.append(Finding.error("settings-type", key, text, hint="Save the file as UTF-8."))
     elif key == "watchdog_timeout" and not 2 <= value <= 600:
@@ -135,10 +133,6 @@ def _validate_and_set(
         )
     else:
         values[key] = value
-
-
-def _is_text(value: str) -> bool:
-    return not any(letter < " " or "\ud800" <= letter <= "\udfff" for letter in value)
 
 
 _DEFAULT_IF_EMPTY: Final = ("name", "state_dir", "run_dir")

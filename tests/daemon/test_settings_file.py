@@ -10,10 +10,10 @@ from pcsx.daemon.io import environment
 from pcsx.daemon.io.state import read_bootstrap_key
 from pcsx.daemon.main import load_settings
 from pcsx.daemon.settings import Settings
-from pcsx.errors import PcsxError
+from pcsx.errors import PcsxError, Refused
 
 TEXT = '# Büro\nname = "n1"\nport = 5999\ndiscovery = false\n'
-ENCODINGS = ("utf-8", "utf-8-sig", "latin-1", "utf-16", "utf-16-le", "utf-32")
+ENCODINGS = ("utf-8", "utf-8-sig", "latin-1", "utf-16")
 
 
 def load(tmp_path: Path, data: bytes) -> Settings:
@@ -27,11 +27,10 @@ def load(tmp_path: Path, data: bytes) -> Settings:
     [
         ("\n", "\r\n"),
         ("\n", "\r"),
-        (" ", "\xa0"),
         ('"n1"', "n1  # me"),
         ("false", "No"),
         ('"n1"', '"n1 "'),
-        ("false\n", "off\n\x1a"),
+        ("false", "off"),
     ],
 )
 def test_saved_and_typed_forms_give_the_same_settings(tmp_path: Path, encoding: str, change):
@@ -39,11 +38,18 @@ def test_saved_and_typed_forms_give_the_same_settings(tmp_path: Path, encoding: 
     assert load(tmp_path, data) == Settings(name="n1", port=5999, discovery=False)
 
 
-@pytest.mark.parametrize("name", ["“n1”", "‘n1’", '"n\u200b1"', "\u200bn1"])
-def test_text_from_a_web_page_is_read(tmp_path: Path, name: str):
-    assert load(tmp_path, f"name = {name}\naddress = 10.0.0.1".encode()) == Settings(
-        name="n1", address="10.0.0.1"
-    )
+@pytest.mark.parametrize(
+    ("line", "character"),
+    [
+        ("name = “n1”", "left double quotation mark"),
+        ("name = \u200bn1", "zero width space"),
+        ('name\xa0= "n1"', "no-break space"),
+    ],
+)
+def test_character_from_a_web_page_is_named(tmp_path: Path, line: str, character: str):
+    with pytest.raises(Refused, match="line 2") as raised:
+        load(tmp_path, f"address = 10.0.0.1\n{line}".encode())
+    assert character in raised.value.findings[0].hint
 
 
 def test_an_empty_name_or_directory_means_the_default(tmp_path: Path):
@@ -58,6 +64,7 @@ def test_an_empty_name_or_directory_means_the_default(tmp_path: Path):
         (b"name = n1 n2", "name = n1 n2"),
         (b'name = "B\xfcro"', "a control character or invalid UTF-8"),
         (b'state_dir = "\\u0000"', "a control character or invalid UTF-8"),
+        ('name = "n\u200b1"'.encode(), "a control character"),
         (b"# a\n\0\0", "line 2"),
         ('port = "²"'.encode(), "whole number"),
         pytest.param(b"name = " + b"[" * 5000, "recursion", id="deep"),

@@ -38,7 +38,6 @@ SAVED: dict[str, Callable[[str], bytes]] = {
     "mark": lambda text: codecs.BOM_UTF8 + text.encode(),
     "UTF-16": lambda text: text.encode("utf-16"),
     "UTF-16, big": lambda text: codecs.BOM_UTF16_BE + text.encode("utf-16-be"),
-    "UTF-16 without mark": lambda text: text.encode("utf-16-le"),
     "CRLF": lambda text: text.replace("\n", "\r\n").encode(),
     "CR": lambda text: text.replace("\n", "\r").encode(),
     "UTF-16 and CRLF": lambda text: text.replace("\n", "\r\n").encode("utf-16"),
@@ -84,6 +83,12 @@ def test_the_file_that_is_worked_on(shell: Shell, way: str, head: str):
     assert shell.bare("simulate", "-x", str(shell.path), "-R").status == 0
 
 
+def test_xml_is_read_in_its_declared_encoding(shell: Shell):
+    text = '<?xml version="1.0" encoding="ISO-8859-1"?>\n' + xml(shell)
+    shell.path.write_bytes(text.encode("latin-1"))
+    assert "/ü" in shell("resource config a").out
+
+
 @ways
 def test_corosync_conf(shell: Shell, tmp_path: Path, way: str):
     (tmp_path / "c.conf").write_bytes(SAVED[way](COROSYNC))
@@ -103,6 +108,9 @@ def test_blanks_of_web_pages_separate_words(shell: Shell, tmp_path: Path):
     [
         (CRM.encode("latin-1"), "line 3 is not UTF-8 text"),
         (CRM.replace("path=/ü", "path=“/ü”").encode(), "“ is a typographic quote"),
+        (CRM.replace("ü", "u").encode("utf-16-le"), "UTF-16 without a byte-order mark"),
+        (CRM.encode("utf-32"), "If it is UTF-32"),
+        (CRM.replace("primitive", "\x1b[32mprimitive\x1b[0m").encode(), "colour codes"),
     ],
 )
 def test_a_message_names_the_cause(shell: Shell, tmp_path: Path, data: bytes, cause: str):
@@ -127,13 +135,6 @@ def test_a_locale_without_utf_8_reads_and_prints(shell: Shell):
     assert shell.at("a-instance_attributes-path")["value"] == "/ü"
     ran = subprocess.run([*command[:5], "configure", "show", "a"], env=env, capture_output=True)
     assert ran.returncode == 0 and b"path=" in ran.stdout, ran.stderr
-
-
-def test_colours_of_a_terminal_are_left_out(shell: Shell, tmp_path: Path):
-    text = CRM.replace("primitive", "\x1b[32mprimitive\x1b[0m\x1b[K")
-    (tmp_path / "a.crm").write_text(text)
-    shell.must(f"config load {tmp_path / 'a.crm'}")
-    assert shell.ids("primitive") == ["a"]
 
 
 def test_text_with_a_nul_character_is_refused(shell: Shell, tmp_path: Path):

@@ -8,6 +8,7 @@ behaves the same however the daemon was started.
 from __future__ import annotations
 
 import re
+import sys
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Final
@@ -32,8 +33,10 @@ def read(environment: Mapping[str, str], files: Iterable[str] = FILES) -> Pairs:
     for file in files:
         try:
             variables.update(parse(text_of(Path(file).read_bytes(), file, "surrogateescape")))
-        except (OSError, Failed):
+        except OSError:
             continue  # the files are optional, as for systemd
+        except Failed as error:
+            print(f"{error}, so agents do not get its variables", file=sys.stderr)
     return tuple(sorted(pair for pair in variables.items() if not pair[0].startswith("PCSX_")))
 
 

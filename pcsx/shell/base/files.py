@@ -16,7 +16,7 @@ from typing import Final, TextIO
 from pcsx.errors import Failed
 from pcsx.shell.base.compression import decompressed, is_packed
 from pcsx.shell.base.keepalived import refuse_keepalived_conf
-from pcsx.text.saved_text import encoding_of, text_of
+from pcsx.text.saved_text import is_utf_16, text_of
 
 _DECLARATION: Final = re.compile(r"^\s*<\?xml[^>]*\?>")
 
@@ -29,7 +29,16 @@ def read_text(path: str, size_max: int = -1) -> str:
     """
     data = read_bytes(path, size_max)
     _refuse_foreign(data, path)
-    return data.decode("latin-1") if 0 <= size_max <= len(data) else text_of(data, path)
+    if 0 <= size_max <= len(data):
+        return data.decode("latin-1")
+
+    text = text_of(data, path)
+    if "\x1b[" in text:
+        line = text.count("\n", 0, text.index("\x1b[")) + 1
+        raise Failed(
+            f"line {line} of {path} has a terminal's colour codes", "Save it without them."
+        )
+    return text
 
 
 def _refuse_foreign(data: bytes, path: str) -> None:
@@ -83,11 +92,12 @@ def write_bytes(path: str, data: bytes, *, mode: int = 0o600) -> None:
 
 
 def xml_of(data: bytes, name: str) -> bytes:
-    """Return XML decompressed, and recoded to UTF-8 if its byte-order mark shows another code."""
+    """Return XML decompressed, and in a form that lxml reads."""
     from pcsx.cib.document import MAX_BYTES
 
     data = decompressed(data, name, MAX_BYTES + 1)
     _refuse_foreign(data, name)
-    if encoding_of(data) == "utf-8":
+    if not is_utf_16(data):
         return data
+    # PowerShell saves a program's output as UTF-16, with a declaration that still says UTF-8.
     return _DECLARATION.sub("", text_of(data, name)).encode()

@@ -16,7 +16,7 @@ from pcsx.cib.document import Cib
 from pcsx.cib.pacemaker.of_pacemaker import rank_copy
 from pcsx.errors import Refused
 from pcsx.shell.sources.other_forms import describe_file, name_form, not_a_cib, refuse_binary
-from pcsx.text.saved_text import BLANKS, TYPOGRAPHIC, UNSEEN, encoding_of
+from pcsx.text.saved_text import BLANKS, TYPOGRAPHIC, UNSEEN, text_of
 
 _REQUIRED_SECTIONS: Final = ("crm_config", "nodes", "resources", "constraints")
 _COPIES_MAX: Final = 32
@@ -33,7 +33,7 @@ _ATTACH_HINT: Final = "Ask for it as an attached file, saved with: cibadmin -Q >
 def find_pasted_cib(data: bytes, name: str, xml_error: Refused) -> Cib:
     """Return the best copy of a CIB in *data*, which has failed to parse with *xml_error*."""
     refuse_binary(data, name)
-    text = _decode(data)
+    text = _decode(data, name)
     code = xml_error.findings[0].code
 
     if code == "cib-doctype" and "&lt;cib" not in text:
@@ -44,7 +44,7 @@ def find_pasted_cib(data: bytes, name: str, xml_error: Refused) -> Cib:
     errors = []
     for start, end in islice(_find_elements(text, tag), _COPIES_MAX):
         try:
-            cib = Cib.from_bytes(_clean(text, start, end).encode(errors="replace"))
+            cib = Cib.from_bytes(_clean(text, start, end).encode(errors="surrogateescape"))
         except Refused as refused:
             errors.append(refused.findings[0].text)
             continue
@@ -77,14 +77,9 @@ def find_pasted_cib(data: bytes, name: str, xml_error: Refused) -> Cib:
     raise not_a_cib(f"{where} does not contain a CIB")
 
 
-def _decode(data: bytes) -> str:
+def _decode(data: bytes, name: str) -> str:
     """Return *data* as plain text. A mail's own words may be in any encoding."""
-    try:
-        text = data.decode(encoding_of(data))
-    except (UnicodeDecodeError, LookupError):
-        text = data.decode("cp1252", "replace")
-    text = _ESCAPE_SEQUENCE.sub("", text).replace("\r\n", "\n").replace("\r", "\n")
-
+    text = _ESCAPE_SEQUENCE.sub("", text_of(data, name, "surrogateescape"))
     if "&lt;cib" in text and "</cib>" not in text:
         text = html.unescape(_HTML_TAG.sub("", _HTML_BREAK.sub("\n", text)))
     return text.translate(_SPACES)
