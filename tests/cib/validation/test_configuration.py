@@ -9,12 +9,11 @@ from pcsx.cib.document import Cib
 from pcsx.cib.validation.configuration import (
     GLOBAL_CHECKS,
     LOCAL_CHECKS,
-    _Index,
-    _Section,
-    _SectionCache,
+    _PieceCache,
     check,
     new_findings,
 )
+from pcsx.cib.validation.pieces import Piece, PieceIndex
 from pcsx.errors import Finding, Severity
 from tests.cib.strategies import cibs, elements
 from tests.outside import SCHEDULER_CASES, needs_scheduler_cases
@@ -188,9 +187,9 @@ def test_no_document_makes_a_check_fail(document: Cib) -> None:
 
 def whole(document: Cib) -> list[Finding]:
     """Return what is told of *document* where no section is cut into pieces."""
-    sections = [_Section(text) for text in document.sections.values()]
+    sections = [Piece(text) for text in document.sections.values()]
     inside = [f for family in LOCAL_CHECKS for section in sections for f in family(section)]
-    across = [f for family in GLOBAL_CHECKS for f in family(_Index(sections))]
+    across = [f for family in GLOBAL_CHECKS for f in family(PieceIndex(sections))]
     return list(dict.fromkeys((*inside, *across)))
 
 
@@ -220,13 +219,13 @@ def test_invalid_section_checked_in_pieces_has_the_same_findings() -> None:
 
 
 def test_pieces_are_known_again_in_the_next_document_and_forgotten_after_two() -> None:
-    known = _SectionCache()
+    known = _PieceCache()
     one, two, three = (b"<tags><tag id='%d'/></tags>" % n for n in range(3))
-    first = known.of([one, two])
-    assert known.of([one, three])[0] is first[0]
-    assert known.of([two])[0] is first[1]
-    known.of([three])
-    assert known.of([one])[0] is not first[0]
+    first = known.check([one, two])
+    assert known.check([one, three])[0] is first[0]
+    assert known.check([two])[0] is first[1]
+    known.check([three])
+    assert known.check([one])[0] is not first[0]
 
 
 @needs_scheduler_cases

@@ -8,7 +8,8 @@ import pytest
 
 from pcsx.cib.changes.replica import Change, Replica, propose
 from pcsx.cib.document import Cib
-from pcsx.cib.validation.configuration import OPTIONS_MAX, VALUE_MAX, check
+from pcsx.cib.validation.configuration import check
+from pcsx.cib.validation.value_checks import OPTIONS_MAX, VALUE_MAX
 from pcsx.daemon.state.change_size import TEXT_MAX, check_size
 from pcsx.daemon.state.ledger import CibChange, Ledger, decode, encode
 from pcsx.errors import Refused
