@@ -1,16 +1,16 @@
-"""Check a whole configuration against the agents' metadata.
+"""Check a whole configuration against the agents' metadata, as `verify` does.
 
-This reports unknown agents, parameters and operations, shared values that must be unique, one BMC
-or outlet for two nodes, and timeouts shorter than an agent recommends. These are only
-warnings, since agents can differ between nodes.
+All findings are warnings, because agents can differ between nodes. The rules for a change are
+stricter (`parameters.py`), and refuse most of the same mistakes if the change introduces them.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Final
+from typing import Final, NamedTuple
 
-from pcsx.agents.names import parse_agent
+from pcsx.agents.metadata import AgentDescription
+from pcsx.agents.names import AgentName, parse_agent
 from pcsx.change.facts import AgentCatalog
 from pcsx.change.policy import as_warning
 from pcsx.change.rules.fence_devices import check_shared_switches
@@ -21,7 +21,7 @@ from pcsx.cib.edit.read import agents_everywhere, every_parameter, operations_of
 from pcsx.errors import Finding, Severity
 from pcsx.values import parse_duration_ms
 
-REFUSED: Final = frozenset(
+REFUSED_IN_CHANGES: Final = frozenset(
     (
         "agent-unknown",
         "fence-action",
@@ -32,60 +32,92 @@ REFUSED: Final = frozenset(
         "value-shared",
     )
 )
-"""The codes of findings that are errors if a change introduces them."""
+"""The codes of those mistakes."""
+_STANDARDS_WITH_METADATA: Final = ("ocf", "stonith")
+
+
+class _DescribedResource(NamedTuple):
+    id: str
+    agent: AgentName
+    metadata: AgentDescription
 
 
 def check_agents(cib: Cib, agents: AgentCatalog) -> Iterator[Finding]:
     """Yield the warnings for all resources."""
-    ids_by_unique_value: dict[tuple[str, str, str], list[str]] = {}
-    for id, agent in agents_everywhere(cib):
-        if (name := parse_agent(agent)) is None:
-            continue
-        if (metadata := agents.metadata(name)) is None:
+    resources = []
+    for id, agent in _list_agents(cib):
+        metadata = agents.metadata(agent)
+        if metadata is None:
             text = f"{id}: the agent {agent} is not installed on this node"
-            yield Finding.warning("agent-unknown", id, text, hint=agents.unknown(name).hint)
-            continue
-        if name.standard not in ("ocf", "stonith"):
-            continue
-
-        params = every_parameter(cib, id)
-        kind = "stonith" if name.standard == "stonith" else "resource"
-        for finding in check_new_parameters(name, metadata, params, kind=kind):
-            if finding.severity is Severity.ERROR:
-                yield Finding.warning(finding.code, id, f"{id}: {finding.text}", hint=finding.hint)
-        for finding in check_operation_names(list(dict(operations_of(cib, id))), metadata):
-            yield Finding.warning(finding.code, id, f"{id}: {finding.text}")
-
-        for parameter in metadata.parameters:
-            if parameter.unique and (value := params.get(parameter.name)):
-                ids_by_unique_value.setdefault((agent, parameter.name, value), []).append(id)
+            yield Finding.warning("agent-unknown", id, text, hint=agents.unknown(agent).hint)
+        elif agent.standard in _STANDARDS_WITH_METADATA:
+            resources.append(_DescribedResource(id, agent, metadata))
+            yield from _check_resource(cib, resources[-1])
 
     yield from check_timeouts(cib, agents)
-
-    for (agent, parameter_name, value), ids in ids_by_unique_value.items():
-        if len(ids) > 1:
-            yield Finding.warning(
-                "value-shared",
-                ids[0],
-                f"{', '.join(ids)} all have {parameter_name}={value}, but {agent} requires this "
-                "value to be unique",
-            )
-
+    yield from _check_unique_values(cib, resources)
     yield from map(as_warning, check_shared_switches(cib))
 
 
 def check_timeouts(cib: Cib, agents: AgentCatalog, old: Cib | None = None) -> Iterator[Finding]:
     """Warn of each timeout that is shorter than its agent recommends, unless *old* has it too."""
-    old_agents = dict(agents_everywhere(old)) if old else {}
-    for id, agent in agents_everywhere(cib):
-        known = operations_of(old, id) if old and old_agents.get(id) == agent else ()
-        added = [operation for operation in operations_of(cib, id) if operation not in known]
-        name = parse_agent(agent) if added and agent.startswith(("ocf:", "stonith:")) else None
-        if name is None or (metadata := agents.metadata(name)) is None:
+    old_agents = dict(_list_agents(old)) if old is not None else {}
+
+    for id, agent in _list_agents(cib):
+        operations = list(operations_of(cib, id))
+        if old is not None and old_agents.get(id) == agent:
+            known = list(operations_of(old, id))
+            operations = [operation for operation in operations if operation not in known]
+
+        # Reading metadata may run the agent, so it is left until it is needed.
+        if not operations or agent.standard not in _STANDARDS_WITH_METADATA:
             continue
-        for task, timeout in added:
-            advised = action.timeout if (action := metadata.action(task)) else ""
-            timeout_ms = parse_duration_ms(timeout) if timeout and advised else None
-            if timeout_ms is not None and timeout_ms < (parse_duration_ms(advised) or 0):
-                text = f"{id}: {task} has timeout={timeout}, but its agent recommends {advised}"
+        if (metadata := agents.metadata(agent)) is None:
+            continue
+
+        for task, timeout in operations:
+            action = metadata.action(task)
+            if action is not None and _is_shorter(timeout, action.timeout):
+                advice = f"its agent recommends {action.timeout}"
+                text = f"{id}: {task} has timeout={timeout}, but {advice}"
                 yield Finding.warning("timeout-short", id, text)
+
+
+def _list_agents(cib: Cib) -> Iterator[tuple[str, AgentName]]:
+    """Yield each primitive's id with its agent. The validation reports an invalid name."""
+    for id, text in agents_everywhere(cib):
+        if (agent := parse_agent(text)) is not None:
+            yield id, agent
+
+
+def _check_resource(cib: Cib, resource: _DescribedResource) -> Iterator[Finding]:
+    id, agent, metadata = resource
+
+    kind = "stonith" if agent.standard == "stonith" else "resource"
+    for finding in check_new_parameters(agent, metadata, every_parameter(cib, id), kind=kind):
+        if finding.severity is Severity.ERROR:
+            yield Finding.warning(finding.code, id, f"{id}: {finding.text}", hint=finding.hint)
+
+    tasks = list(dict.fromkeys(task for task, _ in operations_of(cib, id)))
+    for finding in check_operation_names(tasks, metadata):
+        yield Finding.warning(finding.code, id, f"{id}: {finding.text}")
+
+
+def _check_unique_values(cib: Cib, resources: list[_DescribedResource]) -> Iterator[Finding]:
+    users: dict[tuple[AgentName, str, str], list[str]] = {}
+    for id, agent, metadata in resources:
+        params = every_parameter(cib, id)
+        for parameter in metadata.parameters:
+            if parameter.unique and (value := params.get(parameter.name)):
+                users.setdefault((agent, parameter.name, value), []).append(id)
+
+    for (agent, name, value), ids in users.items():
+        if len(ids) > 1:
+            text = f"{', '.join(ids)} all have {name}={value}, but {agent} requires this value"
+            yield Finding.warning("value-shared", ids[0], f"{text} to be unique")
+
+
+def _is_shorter(timeout: str, advised: str) -> bool:
+    timeout_ms = parse_duration_ms(timeout)
+    advised_ms = parse_duration_ms(advised)
+    return timeout_ms is not None and advised_ms is not None and timeout_ms < advised_ms

@@ -301,7 +301,7 @@ class ConfigureLevel:
 
     def verify(self, _: list[str]) -> None:
         """Check the configuration and report any problems. The exit status is 1 on errors."""
-        from pcsx.change.rules.advice import REFUSED
+        from pcsx.change.rules.advice import REFUSED_IN_CHANGES
         from pcsx.review import verify_configuration
 
         findings = [
@@ -311,7 +311,10 @@ class ConfigureLevel:
             for entry in verify_configuration(self.session.pending())
         ]
         self.run.judge(findings)
-        if any(finding.code in REFUSED or finding.code == "meta-unknown" for finding in findings):
+        if any(
+            finding.code in REFUSED_IN_CHANGES or finding.code == "meta-unknown"
+            for finding in findings
+        ):
             self.run.note("The cluster accepts the configuration, but see the warnings above.")
         else:
             self.run.note("The configuration is valid.", code="valid")
