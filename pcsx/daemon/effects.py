@@ -24,7 +24,7 @@ from pcsx.daemon.state.ledger import LedgerSnapshot
 from pcsx.daemon.state.messages import DirectRequest, Forward
 from pcsx.group_wire import Arrived, Placed
 from pcsx.readiness.partial_forecast import ForecastResult
-from pcsx.readiness.start_checks import Activity, CheckCache, WatchedProgram
+from pcsx.readiness.round_model import Activity, CheckCache, WatchedProgram
 from pcsx.ring.port import (
     DiskReturned,
     FetchSnapshot,

@@ -19,7 +19,7 @@ from pcsx.errors import PcsxError
 from pcsx.pe.transition import Transition
 from pcsx.protocol import GroupSend
 from pcsx.readiness.partial_forecast import ForecastResult
-from pcsx.readiness.start_checks import RoundResult
+from pcsx.readiness.round_model import RoundResult
 from pcsx.ring.port import FromHeart, MachineEffect, Recovered
 from pcsx.ring.transport.frames import Boot
 from pcsx.values import Tick

@@ -23,7 +23,8 @@ from pcsx.readiness.machine.needs import Unmet
 from pcsx.readiness.machine.servers import ServerTest
 from pcsx.readiness.machine.service_checks import StartCommand
 from pcsx.readiness.reports import EXCUSED, FAILED, FATAL, FAULTS, INVALID, LATE, RISKS, UNCHECKED
-from pcsx.readiness.start_checks import TIMEOUT_MS, Activity, CheckRemark, StartCheck
+from pcsx.readiness.round_model import Activity, CheckRemark
+from pcsx.readiness.start_checks import TIMEOUT_MS, StartCheck
 
 _UNIMPLEMENTED: Final = 3
 _PROGRAM_PARAMETER: Final = re.compile(r"bin|exec|prog|script|daemon|httpd|cmd|command")

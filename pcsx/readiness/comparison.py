@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from pcsx.common.readiness_model import DiskTraits, FileTraits, StartReport, UsedPaths
 from pcsx.readiness.reports import EXCUSED, FAILED, FATAL, FAULTS, UNCHECKED
-from pcsx.readiness.start_checks import CheckRemark
+from pcsx.readiness.round_model import CheckRemark
 
 
 class _Reference(NamedTuple):

@@ -16,8 +16,9 @@ from pcsx.common import problem_kinds as kinds
 from pcsx.common.assessment import Assessment, Grade
 from pcsx.common.problems import Problem, new_problem
 from pcsx.common.readiness_model import StartReport
+from pcsx.readiness.round_model import LocalDataFiles
 from pcsx.readiness.rounds import RESULTS_MAX
-from pcsx.readiness.start_checks import LocalDataFiles, Pairs
+from pcsx.readiness.start_checks import Pairs
 from pcsx.text.listing import listed
 
 _PATH_MAX: Final = 120

@@ -18,7 +18,8 @@ from pcsx.catalog.tables import ADDRESS_AGENTS
 from pcsx.cib.resources.agents import virtual_ip_in
 from pcsx.common.readiness_model import StartReport
 from pcsx.readiness.reports import FAULTS, INVALID, KINDS, UNCHECKED, reasons_by_place
-from pcsx.readiness.start_checks import Activity, Pairs, RoundResult, StartCheck
+from pcsx.readiness.round_model import Activity, RoundResult
+from pcsx.readiness.start_checks import Pairs, StartCheck
 
 RunChecks = Callable[[Sequence[StartCheck]], RoundResult]
 FRESH_MAX: Final = 3

@@ -31,15 +31,15 @@ from pcsx.readiness.reports import (
     UNCHECKED,
     empty_report,
 )
-from pcsx.readiness.start_checks import (
+from pcsx.readiness.round_model import (
     Activity,
     CheckCache,
     CheckRemark,
     Examination,
     RoundResult,
-    StartCheck,
     Trial,
 )
+from pcsx.readiness.start_checks import StartCheck
 from pcsx.readiness.trials import Stamp, tested_at, update_trial
 
 RESULTS_MAX: Final = 200

@@ -1,20 +1,15 @@
-"""Define the checks that tell a node whether it could start each service after a failover.
+"""Derive from the configuration what a node must check to know that it could start each service.
 
-`start_checks` derives a `StartCheck` for each resource from the configuration.
-`daemon/io/start_checks.py` runs them in periodic rounds, using the other types in this module for
-its inputs, results and cache.
+`daemon/io/start_checks.py` runs these checks in periodic rounds. They also run on standbys, where
+the resource's dependencies are stopped. A `StartCheck` therefore lists what those would provide, so
+that a missing mount or address is not taken for a fault.
 
-The checks also run on standbys, where the resource's dependencies are stopped. A `StartCheck`
-therefore lists what those would provide, so that a missing mount or address is not taken for a
-fault. A *health check* is something else: a test of the running service that the user configures.
-An `Examination` is the cached result of the checks, and a `Trial` records what a real start ran
-with (`trials.py`). A *stamp* is a fingerprint that changes whenever one of its files does.
+A *health check* is something else: a test of the running service that the user configures.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import field
 from datetime import datetime
 from itertools import permutations
 from typing import Final, NamedTuple
@@ -32,7 +27,6 @@ from pcsx.cib.document import Cib
 from pcsx.cib.resources.agents import virtual_ip_in
 from pcsx.cib.resources.health_checks import ConfiguredCheck, configured
 from pcsx.common.lean import dataclass
-from pcsx.common.readiness_model import CheckSeverity, FileTraits, ServiceSetup, StartReport
 from pcsx.pe.model import Node, Primitive, Role
 from pcsx.pe.read.operations import find_op, op_options
 from pcsx.pe.read.parameters import params_of
@@ -40,7 +34,6 @@ from pcsx.pe.scores import NEVER
 from pcsx.pe.transitions.describe import inherited_meta
 from pcsx.readiness.candidates import Candidates
 from pcsx.readiness.parts import requires_failover
-from pcsx.readiness.reports import UNCHECKED, ReportedKind
 
 TIMEOUT_MS: Final = 20_000
 """The time limit for each program that a check runs."""
@@ -56,6 +49,7 @@ Pairs = tuple[tuple[str, str], ...]
 class StartCheck:
     """A resource as one node would start it, and what its dependencies would provide for it."""
 
+    # The resource itself.
     resource: str
     agent: tuple[str, str, str]
     """The standard, the provider and the name."""
@@ -63,6 +57,9 @@ class StartCheck:
     meta: Pairs = ()
     is_clone: bool = False
     skipped: tuple[str, ...] = ()
+    """The checks that its meta attribute `SKIP` lists."""
+
+    # What the resources that start before it provide.
     addresses: tuple[str, ...] = ()
     """The virtual IPs that move with the resource."""
     mounts: tuple[str, ...] = ()
@@ -70,25 +67,30 @@ class StartCheck:
     links: Pairs = ()
     """The symbolic links that move with it, each with its target."""
     storage: tuple[str, ...] = ()
+    """The resources that provide block devices."""
     networks: tuple[str, ...] = ()
-    """The dependencies that provide block devices (`storage`), or interfaces and routes."""
+    """The resources that provide interfaces or routes."""
     providers: tuple[str, ...] = ()
-    """The other resources that start before it. They may provide anything."""
-    rivals: tuple[str, ...] = ()
-    """The resources that are anti-colocated with it, and so can use the same ports."""
+    """The other resources. They may provide anything."""
+
+    # How it runs.
     is_promotable: bool = False
     health_checks: Pairs = ()
     """The result attribute and the text of each health check that it must pass."""
     probable_ports: tuple[int, ...] = ()
     """The ports in its parameters and health checks. They might belong to another program."""
+    stop_timeout_ms: int = 0
+    """The timeout of its stop operation, if its systemd unit must stop in that time; else 0."""
+
+    # What else runs on the node, and in the cluster.
+    rivals: tuple[str, ...] = ()
+    """The resources that are anti-colocated with it, and so can use the same ports."""
     peers: tuple[str, ...] = ()
     """The other nodes to which a guest may be migrated now, or from which Redis may replicate."""
     virtual_ips: tuple[str, ...] = ()
     """The virtual IP resources that run on the same node as it, in any order; it may be one."""
     lost_addresses: frozenset[str] = frozenset()
     """The virtual IPs that are on this node now, but not when a change starts the resource."""
-    stop_timeout_ms: int = 0
-    """The timeout of its stop operation, if its systemd unit must stop in that time; else 0."""
 
     @property
     def prerequisites(self) -> tuple[object, ...]:
@@ -101,129 +103,6 @@ class StartCheck:
         return any(self.prerequisites)
 
 
-class ServiceRun(NamedTuple):
-    """The last successful start of a resource on this node; *call* is the operation's call id."""
-
-    call: int
-    params: Pairs
-    started_s: int
-    promoted_s: int = 0
-    """When it was promoted; 0 if it was not."""
-
-
-@dataclass(frozen=True, slots=True)
-class Activity:
-    """The current and past state of the resources on this node, by configured id."""
-
-    active: frozenset[str] = frozenset()
-    probed: frozenset[str] | None = None
-    """The resources whose state is known; None means all, as when a change is only previewed."""
-    runs: Mapping[str, ServiceRun] = field(default_factory=dict)
-    passed_s: Mapping[str, int] = field(default_factory=dict)
-    """When each health check last began to pass, by its result attribute."""
-    running: frozenset[str] = frozenset()
-    """Those of the `active` resources that have finished starting and have not failed."""
-    reached_s: Mapping[str, int] = field(default_factory=dict)
-    """When another node last reached each virtual IP on this node."""
-    watched: frozenset[str] = frozenset()
-    """The applications that local data would hold on this node."""
-    held: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
-    """The directories whose data holds each application on this node."""
-
-    def is_stopped(self, resource: str) -> bool:
-        """Return whether *resource* is known not to run here."""
-        return resource not in self.active and (self.probed is None or resource in self.probed)
-
-
-class Trial(NamedTuple):
-    """A resource's *definition*, and the *stamp* of its *files*, as of the start with id *call*."""
-
-    call: int
-    definition: str
-    files: tuple[str, ...]
-    stamp: str
-    is_current: bool
-    """Whether neither has changed since, nor the *traits* of the files that it uses."""
-    traits: Mapping[str, FileTraits]
-
-
-class CheckRemark(NamedTuple):
-    """A problem of some *kind* that a check has found, with the reason *text*."""
-
-    kind: ReportedKind
-    text: str
-    severity: CheckSeverity = UNCHECKED
-    need: str = ""
-    """For a risk whose *text* suggests a command, the text without it."""
-    cause: str = ""
-    """The agent's code for a fault, if it has given one."""
-
-    @property
-    def is_harmless(self) -> bool:
-        """Whether something merely could not be checked, and nothing points to a fault."""
-        return self.kind == UNCHECKED and self.severity == UNCHECKED
-
-
-class Examination(NamedTuple):
-    """The *results* of a resource's expensive checks, valid while its *files* keep this *stamp*."""
-
-    results: tuple[CheckRemark, ...]
-    files: tuple[str, ...]
-    stamp: str
-    existence: Pairs
-    """Whether the files in its parameters exist, for `files` in the node's report."""
-    listeners: tuple[tuple[str, int], ...]
-    is_validated: bool
-    """Whether the agent's validation ran and passed."""
-    setup: ServiceSetup | None = None
-    used_files: tuple[tuple[str, bool], ...] = ()
-    """The files and directories that it uses, and whether each is a program."""
-    used_disks: Pairs = ()
-    """The name and the path of each of its block devices."""
-    optional_ports: tuple[int, ...] = ()
-    config_sources: tuple[str, ...] = ()
-    """The files and directories whose content is compared with the active node's."""
-    is_perishable: bool = False
-    """Whether it can become false although no file changes, as when a token expires."""
-
-
-class LocalDataFiles(NamedTuple):
-    """The *files* that show a resource's local data, by directory, and its *definition* then."""
-
-    definition: str
-    files: Mapping[str, str]
-
-
-class WatchedProgram(NamedTuple):
-    """The running resource of *check*, with what is too slow to look up in each search for data."""
-
-    check: StartCheck
-    data_paths: tuple[str, ...]
-    run_unit: str
-    """Both are as in `ServiceInputs`."""
-
-
-@dataclass(frozen=True, slots=True)
-class CheckCache:
-    """The results that one round of checks on this node passes on to the next."""
-
-    recent_results: Mapping[str, Examination] = field(default_factory=dict)
-    """The examinations that need not be repeated yet, by the checksum of their check."""
-    validated_checks: frozenset[str] = frozenset()
-    """The checksums of the checks whose validation has passed since the daemon started."""
-    trials: Mapping[str, Trial] = field(default_factory=dict)
-    local_data: Mapping[str, LocalDataFiles] = field(default_factory=dict)
-    watched_programs: tuple[WatchedProgram, ...] = ()
-    """The applications that are running without local data, and would be held if they had any."""
-
-
-class RoundResult(NamedTuple):
-    """The *report* of one round of checks, and the *cache* for the next."""
-
-    report: StartReport
-    cache: CheckCache
-
-
 def start_checks(cib: Cib, wall: datetime, name: str) -> list[StartCheck]:
     """Return a check for each resource of *cib* that should run and is allowed on the node *name*.
 
@@ -234,30 +113,42 @@ def start_checks(cib: Cib, wall: datetime, name: str) -> list[StartCheck]:
     if (node := candidates.work.nodes_by_name.get(name.lower())) is None or node.in_maintenance:
         return []
 
+    health_checks = _required_health_checks(cib)
+    rivals = _rivals(candidates)
+    virtual_ips = _virtual_ips(candidates)
+
+    checks = []
+    for id, rsc in candidates.primitives.items():
+        if _is_wanted(rsc) and node in candidates.allowed_nodes(rsc):
+            check = _build_check(
+                candidates,
+                rsc,
+                node,
+                health_checks=health_checks.get(id, []),
+                rivals=rivals.get(rsc.top.id, set()),
+                virtual_ips=virtual_ips.get(id, set()),
+            )
+            checks.append(check)
+    return checks
+
+
+def _required_health_checks(cib: Cib) -> dict[str, list[ConfiguredCheck]]:
+    """Return the health checks that each resource must pass."""
     health_checks: dict[str, list[ConfiguredCheck]] = {}
     for entry in configured(cib):
         if not (entry.check.is_of_network or entry.check.is_warning_only):
             health_checks.setdefault(entry.resource, []).append(entry)
+    return health_checks
 
+
+def _rivals(candidates: Candidates) -> dict[str, set[str]]:
+    """Return the primitives that each top-level resource must never share a node with."""
     rivals: dict[str, set[str]] = {}
     for colocation in candidates.work.colocations:
         if colocation.score <= NEVER:
             for own, other in permutations((colocation.dependent.top, colocation.primary.top)):
                 rivals.setdefault(own.id, set()).update(rsc.base_id for rsc in other.primitives())
-
-    virtual_ips = _virtual_ips(candidates)
-    return [
-        _build_check(
-            candidates,
-            rsc,
-            node,
-            health_checks=health_checks.get(id, []),
-            rivals=rivals.get(rsc.top.id, set()),
-            virtual_ips=virtual_ips.get(id, set()),
-        )
-        for id, rsc in candidates.primitives.items()
-        if _is_wanted(rsc) and node in candidates.allowed_nodes(rsc)
-    ]
+    return rivals
 
 
 def _virtual_ips(candidates: Candidates) -> dict[str, set[str]]:
@@ -290,35 +181,8 @@ def _build_check(
     rivals: set[str],
     virtual_ips: set[str],
 ) -> StartCheck:
-    """Return the check of *rsc* on *node*, with its dependencies sorted by what they provide."""
-    addresses = []
-    mounts: list[str] = []
-    links = []
-    storage = []
-    networks = []
-    providers = []
-    for dependency in candidates.prerequisites(rsc):
-        values = params_of(candidates.work, dependency, node)
-        match provided_by(dependency.agent[2]):
-            case Provides.ADDRESS:
-                addresses.append(virtual_ip_in(values))
-            case Provides.NETWORK:
-                networks.append(dependency.base_id)
-            case Provides.NOTHING if dependency.agent[0] == "ocf":
-                continue
-            case Provides.NOTHING | Provides.ANYTHING:
-                providers.append(dependency.base_id)
-            case _ if rsc.agent[2] in ADDRESS_AGENTS:
-                continue  # a virtual IP needs neither files nor a database
-            case Provides.MOUNT:
-                mounts += (values.get("directory", ""), *values.get("directories", "").split(","))
-            case Provides.LINK:
-                links.append((values.get("link", ""), values.get("target", "")))
-            case Provides.STORAGE:
-                storage.append(dependency.base_id)
-            case Provides.DATA:
-                providers.append(dependency.base_id)
-
+    """Return the check of *rsc* on *node*."""
+    provided = _find_provisions(candidates, rsc, node)
     params = params_of(candidates.work, rsc, node)
     skipped = rsc.meta.get(SKIP, "").replace(",", " ").split()
     return StartCheck(
@@ -328,22 +192,60 @@ def _build_check(
         tuple(sorted((rsc.meta | inherited_meta(rsc)).items())),
         is_clone=rsc.instance is not None,
         skipped=tuple(name for name in _SKIPPABLE if name in skipped),
-        addresses=tuple(sorted(filter(None, addresses))),
-        mounts=tuple(sorted(filter(None, mounts))),
-        links=tuple(sorted((link, target) for link, target in links if link and target)),
-        storage=tuple(sorted(storage)),
-        networks=tuple(sorted(networks)),
-        providers=tuple(sorted(providers)),
+        addresses=tuple(sorted(filter(None, provided.addresses))),
+        mounts=tuple(sorted(filter(None, provided.mounts))),
+        links=tuple(sorted((link, target) for link, target in provided.links if link and target)),
+        storage=tuple(sorted(provided.storage)),
+        networks=tuple(sorted(provided.networks)),
+        providers=tuple(sorted(provided.providers)),
         rivals=tuple(sorted(rivals)),
         is_promotable=rsc.promotable,
         health_checks=tuple((entry.attribute, entry.check.text) for entry in health_checks),
-        probable_ports=_probable_ports(params, health_checks, addresses),
+        probable_ports=_probable_ports(params, health_checks, provided.addresses),
         peers=_find_peers(candidates, rsc, node),
         virtual_ips=tuple(sorted(virtual_ips)),
         # The packaged unit of a database waits up to an hour. On storage that fails over, fencing
         # a hung server before that is intended.
-        stop_timeout_ms=0 if storage else _unit_stop_timeout_ms(candidates, rsc),
+        stop_timeout_ms=0 if provided.storage else _unit_stop_timeout_ms(candidates, rsc),
     )
+
+
+class _Provisions(NamedTuple):
+    """What a resource's dependencies provide, as in the fields of `StartCheck`."""
+
+    addresses: list[str]
+    mounts: list[str]
+    links: list[tuple[str, str]]
+    storage: list[str]
+    networks: list[str]
+    providers: list[str]
+
+
+def _find_provisions(candidates: Candidates, rsc: Primitive, node: Node) -> _Provisions:
+    provided = _Provisions([], [], [], [], [], [])
+    for dependency in candidates.prerequisites(rsc):
+        values = params_of(candidates.work, dependency, node)
+        match provided_by(dependency.agent[2]):
+            case Provides.ADDRESS:
+                provided.addresses.append(virtual_ip_in(values))
+            case Provides.NETWORK:
+                provided.networks.append(dependency.base_id)
+            case Provides.NOTHING if dependency.agent[0] == "ocf":
+                continue
+            case Provides.NOTHING | Provides.ANYTHING:
+                provided.providers.append(dependency.base_id)
+            case _ if rsc.agent[2] in ADDRESS_AGENTS:
+                continue  # a virtual IP needs neither files nor a database
+            case Provides.MOUNT:
+                provided.mounts.append(values.get("directory", ""))
+                provided.mounts.extend(values.get("directories", "").split(","))
+            case Provides.LINK:
+                provided.links.append((values.get("link", ""), values.get("target", "")))
+            case Provides.STORAGE:
+                provided.storage.append(dependency.base_id)
+            case Provides.DATA:
+                provided.providers.append(dependency.base_id)
+    return provided
 
 
 def _unit_stop_timeout_ms(candidates: Candidates, rsc: Primitive) -> int:

@@ -10,7 +10,8 @@ from collections.abc import Callable, Mapping, Sequence
 
 from pcsx.common.checksums import checksum_of
 from pcsx.common.readiness_model import FileTraits
-from pcsx.readiness.start_checks import Activity, StartCheck, Trial
+from pcsx.readiness.round_model import Activity, Trial
+from pcsx.readiness.start_checks import StartCheck
 
 Stamp = Callable[[Sequence[str]], str]
 """Returns a fingerprint that changes whenever one of the given files does."""

@@ -7,7 +7,7 @@ from pcsx.readiness.local_data import (
 )
 from pcsx.readiness.redaction import Redactor
 from pcsx.readiness.reports import empty_report, find_failing_starts
-from pcsx.readiness.start_checks import LocalDataFiles
+from pcsx.readiness.round_model import LocalDataFiles
 from tests.readiness.verdict_support import TESTED, verdict
 
 DATA = {"local_data": {"web": ["/var/lib/shop"]}}

@@ -1,8 +1,9 @@
 """A round of checks reuses a result only while the dependencies that it rested on are the same."""
 
 from pcsx.readiness.reports import UNCHECKED
+from pcsx.readiness.round_model import Activity, CheckCache, CheckRemark
 from pcsx.readiness.rounds import run_round
-from pcsx.readiness.start_checks import Activity, CheckCache, CheckRemark, StartCheck
+from pcsx.readiness.start_checks import StartCheck
 from tests.sim.reporting.reached_services_support import Machine
 
 

@@ -48,7 +48,7 @@ from pcsx.pe.transition_json import encode_transition
 from pcsx.protocol import HEADER, GroupSend
 from pcsx.readiness.partial_forecast import update_forecast
 from pcsx.readiness.reports import empty_report
-from pcsx.readiness.start_checks import RoundResult
+from pcsx.readiness.round_model import RoundResult
 from pcsx.ring.config import Address, RingConfig, RingNode
 from pcsx.ring.feature_levels import FEATURES, Range
 from pcsx.ring.port import FromHeart, Note, Persist, SendFrame, Snapshot

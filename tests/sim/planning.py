@@ -6,7 +6,8 @@ from pcsx.daemon import events
 from pcsx.protocol import CheckReadiness, GetStatus, ProbeDevices
 from pcsx.readiness.decoding import decode_facts
 from pcsx.readiness.reports import empty_report
-from pcsx.readiness.start_checks import RoundResult, start_checks
+from pcsx.readiness.round_model import RoundResult
+from pcsx.readiness.start_checks import start_checks
 from pcsx.readiness.verdict import assess_readiness
 from tests.sim.cluster import Cluster
 

@@ -10,7 +10,8 @@ from lxml import etree
 from pcsx.agents.types import Exit
 from pcsx.protocol import FailResource, TicketSet
 from pcsx.readiness.reports import empty_report
-from pcsx.readiness.start_checks import RoundResult, start_checks
+from pcsx.readiness.round_model import RoundResult
+from pcsx.readiness.start_checks import start_checks
 from tests.sim.agents import AgentCall, AgentModel
 from tests.sim.planning import Planning
 

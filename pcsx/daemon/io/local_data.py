@@ -31,7 +31,8 @@ from pcsx.readiness.machine.config_sources import sources_by_name
 from pcsx.readiness.machine.data_files import FileSystems
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import is_within
-from pcsx.readiness.start_checks import Activity, LocalDataFiles, StartCheck, WatchedProgram
+from pcsx.readiness.round_model import Activity, LocalDataFiles, WatchedProgram
+from pcsx.readiness.start_checks import StartCheck
 from pcsx.services import checks as agents
 from pcsx.text.mount_table import parse_mounts
 

@@ -29,7 +29,8 @@ from pcsx.daemon.io.threads import in_a_thread
 from pcsx.errors import Failed, PcsxError
 from pcsx.readiness.partial_forecast import ForecastResult, update_forecast
 from pcsx.readiness.prechecks import run_precheck
-from pcsx.readiness.start_checks import CheckCache, RoundResult, StartCheck, start_checks
+from pcsx.readiness.round_model import CheckCache, RoundResult
+from pcsx.readiness.start_checks import StartCheck, start_checks
 from pcsx.system.realtime import die_with_parent
 from pcsx.tools.local.limits import result_of, start_child, wait_for_child
 from pcsx.tools.local.local_facts import facts_of_host

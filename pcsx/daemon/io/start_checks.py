@@ -54,17 +54,10 @@ from pcsx.readiness.machine.servers import ServerConfig
 from pcsx.readiness.machine.service_checks import StartCommand
 from pcsx.readiness.machine.units import UnitNeeds, input_files
 from pcsx.readiness.reports import EXCUSED, EXISTS, FAILED, FAULTS, LATE, UNCHECKED
+from pcsx.readiness.round_model import Activity, CheckCache, CheckRemark, Examination, RoundResult
 from pcsx.readiness.rounds import run_round
 from pcsx.readiness.setups import describe_setup, find_disks, health_programs, parameter_files
-from pcsx.readiness.start_checks import (
-    TIMEOUT_MS,
-    Activity,
-    CheckCache,
-    CheckRemark,
-    Examination,
-    RoundResult,
-    StartCheck,
-)
+from pcsx.readiness.start_checks import TIMEOUT_MS, StartCheck
 from pcsx.services import checks as agents
 from pcsx.services.job.config import Job, TimerSettings, command_unit, first_command_of
 from pcsx.text.plain_text import one_line

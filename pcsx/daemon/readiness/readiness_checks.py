@@ -37,7 +37,7 @@ from pcsx.readiness.comparison import StandbyComparison
 from pcsx.readiness.drift import Drift, find_drift
 from pcsx.readiness.prechecks import FRESH_MAX
 from pcsx.readiness.reports import FAULTS, INVALID, collect_remarks, empty_report
-from pcsx.readiness.start_checks import Activity, CheckCache, LocalDataFiles, WatchedProgram
+from pcsx.readiness.round_model import Activity, CheckCache, LocalDataFiles, WatchedProgram
 from pcsx.ring import port
 from pcsx.ring.feature_levels import DATA_HOLDS
 from pcsx.ring.port import Note, Priority

@@ -15,7 +15,8 @@ from pcsx.daemon.executor.local_node import LocalNode
 from pcsx.daemon.state.node_states import PENDING, failed
 from pcsx.daemon.state.readiness_reports import REPORT_PREFIX
 from pcsx.daemon.state.records import OpRecord
-from pcsx.readiness.start_checks import Activity, Pairs, ServiceRun
+from pcsx.readiness.round_model import Activity, ServiceRun
+from pcsx.readiness.start_checks import Pairs
 
 REACHED: Final = f"{REPORT_PREFIX}reached"
 """The node attribute in which a member reports that it has connected to a service.

@@ -20,8 +20,9 @@ from pcsx.readiness.machine.excuses import ExcuseFinder
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.units import UnitNeeds
 from pcsx.readiness.reports import EXCUSED, FAILED, FAULTS, UNCHECKED, empty_report
+from pcsx.readiness.round_model import CheckRemark
 from pcsx.readiness.rounds import add_remarks
-from pcsx.readiness.start_checks import CheckRemark, StartCheck, start_checks
+from pcsx.readiness.start_checks import StartCheck, start_checks
 from pcsx.services import checks as agents
 from pcsx.text.redact import redacted
 from pcsx.tools.local.local_facts import facts_of_host

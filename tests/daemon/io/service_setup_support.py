@@ -8,7 +8,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from pcsx.readiness.start_checks import Activity, CheckCache
+from pcsx.readiness.round_model import Activity, CheckCache
 from tests.daemon.io.start_checks_support import AGENT, VALIDATES, Machine
 
 NGINX = ("ocf", "heartbeat", "nginx")

@@ -7,7 +7,8 @@ from pathlib import Path
 from pcsx.agents.invoke import Host
 from pcsx.daemon.io.start_checks import check_all
 from pcsx.readiness.reports import collect_remarks
-from pcsx.readiness.start_checks import CheckCache, StartCheck
+from pcsx.readiness.round_model import CheckCache
+from pcsx.readiness.start_checks import StartCheck
 
 AGENT = """#!/bin/sh
 case $1 in

@@ -13,7 +13,7 @@ from pcsx.readiness import rounds
 from pcsx.readiness.decoding import decode_start_report
 from pcsx.readiness.machine import config_sources
 from pcsx.readiness.reports import collect_remarks
-from pcsx.readiness.start_checks import Activity
+from pcsx.readiness.round_model import Activity
 from tests.daemon.io.service_setup_support import NGINX, WebServer
 
 APP = ("ocf", "pcsx", "app")

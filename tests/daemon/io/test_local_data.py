@@ -13,7 +13,8 @@ import pytest
 from pcsx.daemon.io import local_data
 from pcsx.readiness.machine import data_files
 from pcsx.readiness.reports import empty_report
-from pcsx.readiness.start_checks import Activity, StartCheck, WatchedProgram
+from pcsx.readiness.round_model import Activity, WatchedProgram
+from pcsx.readiness.start_checks import StartCheck
 
 CHECK = StartCheck("shop", ("systemd", "", "pcsx-test-shop"))
 RUNNING = Activity(running=frozenset({"shop"}))

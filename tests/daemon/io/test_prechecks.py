@@ -15,7 +15,8 @@ import pytest
 from pcsx.daemon.io.start_checks import check_all
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.prechecks import find_start_faults, run_precheck
-from pcsx.readiness.start_checks import Activity, CheckCache, ServiceRun, StartCheck
+from pcsx.readiness.round_model import Activity, CheckCache, ServiceRun
+from pcsx.readiness.start_checks import StartCheck
 from tests.daemon.io.start_checks_support import AGENT, VALIDATES, Machine
 
 NEEDS_FILE = 'test -e "$OCF_RESKEY_x" || { echo "$OCF_RESKEY_x is missing" >&2; exit %d; }'

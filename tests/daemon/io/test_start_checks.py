@@ -9,7 +9,7 @@ import pytest
 
 from pcsx.common.start_guards import GUARD_FILE, render_guard
 from pcsx.readiness.reports import absent_files, collect_remarks
-from pcsx.readiness.start_checks import Activity, CheckCache, ServiceRun
+from pcsx.readiness.round_model import Activity, CheckCache, ServiceRun
 from tests.daemon.io.start_checks_support import AGENT, VALIDATES, Machine
 
 

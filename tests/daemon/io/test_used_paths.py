@@ -13,7 +13,7 @@ from pcsx.agents.bundled import facts
 from pcsx.readiness.comparison import StandbyComparison
 from pcsx.readiness.decoding import decode_start_report
 from pcsx.readiness.reports import collect_remarks
-from pcsx.readiness.start_checks import Activity, CheckCache, ServiceRun
+from pcsx.readiness.round_model import Activity, CheckCache, ServiceRun
 from pcsx.tools.local import local_facts
 from tests.daemon.io.service_setup_support import NGINX, WebServer
 from tests.daemon.io.start_checks_support import AGENT, VALIDATES

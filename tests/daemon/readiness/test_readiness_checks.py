@@ -6,7 +6,7 @@ from unittest.mock import MagicMock
 
 from pcsx.daemon.readiness.readiness_checks import QUICK_CHECK_INTERVAL_MS, ReadinessChecks
 from pcsx.daemon.state.messages import OperationFinished
-from pcsx.readiness.start_checks import Activity, CheckCache, Examination
+from pcsx.readiness.round_model import Activity, CheckCache, Examination
 
 
 def test_round_yields_to_a_switchover_for_a_limited_time_unless_a_client_waits():

@@ -9,7 +9,7 @@ import pytest
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.procedures import DRAINING, RUNNING, Turn, with_turn
 from pcsx.daemon.readiness.service_runs import ServiceRuns
-from pcsx.readiness.start_checks import ServiceRun
+from pcsx.readiness.round_model import ServiceRun
 from pcsx.shell.procedures.canary import (
     next_canary,
     resident_canaries,

@@ -8,7 +8,7 @@ from pcsx.common.problem_kinds import ProblemKind
 from pcsx.common.problems import Problem
 from pcsx.daemon import events
 from pcsx.readiness.reports import empty_report
-from pcsx.readiness.start_checks import RoundResult
+from pcsx.readiness.round_model import RoundResult
 from tests.sim.cluster import Cluster
 from tests.sim.configurations import DB, POWER, with_monitor
 from tests.sim.machine import Machine

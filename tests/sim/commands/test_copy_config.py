@@ -11,7 +11,8 @@ from pcsx.agents.bundled import config_files
 from pcsx.agents.types import Exit
 from pcsx.daemon.io.config_digests import ConfigReader
 from pcsx.readiness.reports import empty_report
-from pcsx.readiness.start_checks import RoundResult, start_checks
+from pcsx.readiness.round_model import RoundResult
+from pcsx.readiness.start_checks import start_checks
 from pcsx.shell.commands.resource import copy_config
 from tests.sim.agents import AgentCall, AgentModel
 from tests.sim.planning import POWER, Planning

@@ -10,7 +10,8 @@ import pytest
 from pcsx.cib.security.access import HIDDEN_DIGEST
 from pcsx.protocol import CheckReadiness
 from pcsx.readiness.reports import empty_report
-from pcsx.readiness.start_checks import RoundResult, start_checks
+from pcsx.readiness.round_model import RoundResult
+from pcsx.readiness.start_checks import start_checks
 from pcsx.shell.sources.live import LiveSource
 from tests.sim.planning import POWER, Planning, started
 

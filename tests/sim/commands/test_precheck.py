@@ -11,7 +11,7 @@ from pcsx.client import Client
 from pcsx.daemon import events
 from pcsx.errors import TimedOut
 from pcsx.protocol import CheckReadiness
-from pcsx.readiness.start_checks import CheckCache
+from pcsx.readiness.round_model import CheckCache
 from pcsx.shell.agents.precheck import check_starts
 from pcsx.shell.sources.live import LiveSource
 from tests.sim.planning import started

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from pcsx.readiness.start_checks import Examination
+from pcsx.readiness.round_model import Examination
 
 
 class Machine:

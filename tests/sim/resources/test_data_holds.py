@@ -6,7 +6,7 @@ import pytest
 
 from pcsx.daemon.state.ledger import Ledger
 from pcsx.readiness.reports import empty_report
-from pcsx.readiness.start_checks import RoundResult
+from pcsx.readiness.round_model import RoundResult
 from tests.sim.cluster import Cluster
 from tests.sim.outages import problems_on
 from tests.sim.resources.left_running_support import set_meta
