@@ -11,10 +11,6 @@ UNAVAILABLE: Final = 75
 UNPROVABLE: Final = 76
 """Results of an address mover's `validate-all`: its API is down, or it has no way to check."""
 
-CAUSE_PREFIX: Final = "pcsx-cause:"
-"""Begins a line on which a failed `validate-all` prints a code for its exit reason."""
-SETTINGS_REJECTED: Final = "settings-rejected"
-"""The code for settings that the server itself does not accept."""
 
 EXTRA_COPY: Final = "pcsx_extra_copy"
 """The meta attribute of a stop that kills a copy which a probe has found on a second node."""

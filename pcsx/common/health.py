@@ -22,6 +22,10 @@ STABLE_S: Final = 5.0
 """How long a service must stay up after its start before it counts as working, in seconds."""
 OFFSET_PREFIX: Final = "pcsx-offset-"
 """The private attribute with what a primary has written, or a following replica has applied."""
+CAUSE_PREFIX: Final = "pcsx-cause:"
+"""Begins a line on which a failed `validate-all` prints a code for its exit reason."""
+SETTINGS_REJECTED: Final = "settings-rejected"
+"""The code for settings that the server itself does not accept."""
 _SEVERITIES: Final[tuple[HealthSeverity, ...]] = ("", "warning", "critical")
 
 

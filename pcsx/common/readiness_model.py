@@ -168,7 +168,7 @@ class StartReport(TypedDict):
     endpoints: NotRequired[dict[str, Endpoint]]
     """Where clients would reach the services, by virtual IP; since 0.7."""
     causes: NotRequired[dict[str, str]]
-    """The code of a fault whose agent has given one (`catalog.model.CAUSE_PREFIX`); since 0.8."""
+    """The code of a fault whose agent has given one (`health.CAUSE_PREFIX`); since 0.8."""
 
 
 class FaultyLink(NamedTuple):

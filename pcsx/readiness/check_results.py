@@ -15,7 +15,8 @@ from typing import Final
 
 from pcsx.agents.outcome import CONFIGURED, INSTALLED, last_words, outcome_of
 from pcsx.agents.types import Exit
-from pcsx.catalog.model import CAUSE_PREFIX, UNAVAILABLE, UNPROVABLE
+from pcsx.catalog.model import UNAVAILABLE, UNPROVABLE
+from pcsx.common.health import CAUSE_PREFIX
 from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.excuses import PATH_PATTERN, Excuse, ExcuseFinder, parse_addresses
 from pcsx.readiness.machine.facts import MachineFacts

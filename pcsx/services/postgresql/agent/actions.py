@@ -14,8 +14,14 @@ import sys
 from collections.abc import Callable
 from typing import Final
 
-from pcsx.catalog.model import CAUSE_PREFIX, SETTINGS_REJECTED
-from pcsx.common.health import AgentHealth, Condition, critical, warning
+from pcsx.common.health import (
+    CAUSE_PREFIX,
+    SETTINGS_REJECTED,
+    AgentHealth,
+    Condition,
+    critical,
+    warning,
+)
 from pcsx.services.ocf.call import (
     FAILED,
     FAILED_PROMOTED,

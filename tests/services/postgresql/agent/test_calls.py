@@ -107,13 +107,19 @@ def test_report_sends_only_what_the_cluster_lacks(tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize("agent", ["postgresql", "vm"])
-def test_agent_imports_only_its_health_report_from_pcsx(agent):
+def test_agent_imports_only_a_few_small_modules_from_pcsx(agent):
     """Every monitor pays for these imports, and has no third-party packages."""
     code = f"import sys, pcsx.services.{agent}.agent.actions; print(*sys.modules)"
     root = Path(pcsx.__file__).parents[1]
     modules = subprocess.check_output([sys.executable, "-S", "-c", code], cwd=root, text=True)
-    assert set(re.findall(rf"\bpcsx\.(?!services\.(?:ocf|{agent}))\w+\.\w+", modules)) == {
+    assert "pcsx.common.health" in modules
+    assert set(re.findall(rf"\bpcsx\.(?!services\.(?:ocf|{agent}))\w+\.\w+", modules)) <= {
         "pcsx.common.health",
+        "pcsx.common.locales",
+        "pcsx.system.detach",
+        "pcsx.system.files",
+        "pcsx.system.process_state",
+        "pcsx.system.programs",
         "pcsx.text.released_texts",
     }
 

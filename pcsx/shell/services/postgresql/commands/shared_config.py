@@ -6,9 +6,9 @@ import time
 from collections.abc import Callable, Iterator
 from typing import Final
 
-from pcsx.catalog.model import SETTINGS_REJECTED
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import read, resources
+from pcsx.common.health import SETTINGS_REJECTED
 from pcsx.common.readiness_model import StartReport
 from pcsx.errors import Failed, Finding, NoCluster, PcsxError
 from pcsx.protocol import CheckReadiness, GetStatus, Tool
