@@ -28,7 +28,7 @@ from pcsx.daemon.executor.running import running_on
 from pcsx.daemon.fencing.case_json import fencing_of
 from pcsx.daemon.member.member import Member
 from pcsx.daemon.member.message_size import check_attributes
-from pcsx.daemon.requests.cib import commit
+from pcsx.daemon.requests.commits import commit
 from pcsx.daemon.requests.context import RequestContext
 from pcsx.daemon.requests.newest import when_newest
 from pcsx.daemon.requests.tool_rights import RoleView, require_attributes, role_view, visible

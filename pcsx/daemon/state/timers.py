@@ -170,3 +170,8 @@ def _start_timer(ledger: Ledger, name: str, now: Now) -> Timer:
 
 def _to_monotonic_ms(until_s: int, now: Now) -> int:
     return now.ms + max(0, int((until_s - now.wall.timestamp()) * 1000))
+
+
+def deadline_after_s(duration_ms: int, now: Now) -> int:
+    """Return the wall time *duration_ms* from now, rounded up to seconds since 1970."""
+    return int(now.wall.timestamp() + max(duration_ms, 0) / 1000 + 0.999)

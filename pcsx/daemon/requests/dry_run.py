@@ -17,15 +17,15 @@ from pcsx.pe.simulation.trial import needs_trial
 from pcsx.values import Now
 
 
-def must_try(context: RequestContext, old: Cib, new: Cib) -> bool:
-    """Return whether the change needs a trial run of the scheduler.
+def needs_dry_run(context: RequestContext, old: Cib, new: Cib) -> bool:
+    """Return whether the change needs a dry run of the scheduler.
 
     It does not if the scheduler is already failing, because the change may be the fix.
     """
     return not context.member.controller.faults.failure and needs_trial(old, new)
 
 
-def after_trial(
+def after_dry_run(
     context: RequestContext, old: Cib, new: Cib, callback: Callable[[Now], list[Effect]], now: Now
 ) -> list[Effect]:
     """Call *callback* once the scheduler has accepted the change from *old* to *new*, or fail."""
