@@ -37,12 +37,13 @@ from pcsx.cib.nodes.fencing import Device
 from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import Kill, LoadAgent, Spawn
 from pcsx.daemon.events import ChildExited
+from pcsx.daemon.fencing.device_agents import Metadata
 from pcsx.daemon.fencing.device_params import (
     calls_max,
     drawn_delay_ms,
 )
 from pcsx.daemon.fencing.fence_race import MARGIN_MS, POWER_CUT_MS, FenceTurn
-from pcsx.daemon.fencing.known_devices import MIN_CALL_MS, KnownDevices, Metadata
+from pcsx.daemon.fencing.known_devices import MIN_CALL_MS, KnownDevices
 from pcsx.daemon.fencing.loaded_agents import LoadedAgents
 from pcsx.daemon.fencing.off_watch import OffWatch, SwitchingOff
 from pcsx.daemon.fencing.power_poll import PollPower, PowerPoll
@@ -340,7 +341,9 @@ class Fencer:
         """Return the devices that report that *target*, lost in its boot *boot*, is off, or ()."""
         if self.power.lost.get(target) != boot:
             return ()
-        return self.power.level_without_power(self.known.levels(target, now), target, boot, now)
+        return self.power.level_without_power(
+            self.known.current_levels(target, now), target, boot, now
+        )
 
     def _is_in_use(self, id: str) -> bool:
         """Return whether a call occupies device *id*, so that a power query must wait."""
@@ -357,9 +360,9 @@ class Fencer:
 
     def _off_calls(self, target: str, now: Now) -> Iterator[tuple[Device, Invocation]]:
         """Yield the calls that would switch *target* off, each with its device."""
-        for id in (id for level in self.known.levels(target, now) for id in level):
+        for id in (id for level in self.known.current_levels(target, now) for id in level):
             device = self.known.devices.get(id)
-            if device is None or self.known.reaches(device, target, now) is False:
+            if device is None or self.known.current_reach(device, target, now) is False:
                 continue
             invocation = self.known.invocation(device, "off", MIN_CALL_MS, target)
             if not isinstance(invocation, Outcome):
@@ -368,7 +371,7 @@ class Fencer:
     def limit_ms(self, target: str, action: str) -> int:
         """Return the longest time that fencing *target* may take, with all levels and delays."""
         total = 0
-        for level in self.known.levels(target, None):
+        for level in self.known.configured_levels(target):
             for step in filter(_takes_time, self._plan_steps(level, action)):
                 device = self.known.devices.get(step.device)
                 if device is not None:
@@ -431,7 +434,9 @@ class Fencer:
             return [self._results[fence.case]]
         if fence.case in self._cases:
             return []
-        self._cases[fence.case] = case = _Case(fence, now.ms, self.known.levels(fence.target, now))
+        self._cases[fence.case] = case = _Case(
+            fence, now.ms, self.known.current_levels(fence.target, now)
+        )
         case.is_unmatched = self.known.devices.is_unmatched(fence.target)
         case.guard = TurnGuard(fence.turn) if fence.turn is not None else None
 
@@ -519,7 +524,7 @@ class Fencer:
                 if self._awaits_patterns(case, now):
                     case.wake_ms = now.ms + RECHECK_MS
                     break
-                case.levels = self.known.levels(case.fence.target, now)
+                case.levels = self.known.current_levels(case.fence.target, now)
                 case.is_unmatched = False
             elif case.levels:
                 if self._awaits_power(case, now) or self._awaits_metadata(case):
@@ -903,7 +908,7 @@ class Fencer:
         if unusable := self.known.unusable_for(device, target):
             return self._fail_level(case, f"{device.id}: {unusable.why}")
 
-        can_reach = self.known.reaches(device, target, now)
+        can_reach = self.known.current_reach(device, target, now)
         if can_reach is None:
             queries = self.known.query_reach(
                 device,

@@ -86,7 +86,7 @@ class PowerPoll:
             id for id, poll in polls.items() if poll.power is Power.OFF and poll.repeats >= repeats
         }
         is_off = bool(off) and any(
-            off.issuperset(level) for level in self._known.levels(target, None)
+            off.issuperset(level) for level in self._known.configured_levels(target)
         )
         return Power.OFF if is_off else Power.UNKNOWN
 

@@ -240,7 +240,7 @@ class FenceEvidence(MemberPart):
                 is_answering=power.response_ms(device, name) is not None,
                 fault=faults.get(device.id),
                 covers_node=known.last_known_reach(device, name),
-                needs_query=known.reaches(device, name, None) is None,
+                needs_query=known.configured_reach(device, name) is None,
             )
             if result := self._evidence[name].update_result(device.id, queries):
                 yield device.id, result

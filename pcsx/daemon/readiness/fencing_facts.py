@@ -40,7 +40,7 @@ def fencing_facts(
         may_report_power = metadata is None or cuts_power(device, metadata, name)
         candidates = () if may_report_power else members
         return FenceDeviceFacts(
-            covers_target=known.reaches(device, name, None, node=""),
+            covers_target=known.reach_from_any_node(device, name),
             banned=device.banned,
             unusable=unusable.why if unusable else "",
             is_broken=device.id in broken_devices,

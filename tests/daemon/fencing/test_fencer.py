@@ -312,7 +312,7 @@ def test_what_was_once_said_does_not_make_anybody_give_a_device_up():
     rig = Rig(device("d", hosts=""))
     rig.step(AskDevices("b"))
     rig.end(0, stdout=b"c\n")
-    assert rig.fencer.known.candidates("b", rig.now) == ()
+    assert rig.fencer.known.current_candidates("b", rig.now) == ()
     assert rig.fencer.known.candidates("b") == ("d",)
 
 
