@@ -65,25 +65,17 @@ def test_keys_and_conditions_of_a_later_release_are_ignored():
 
 
 @pytest.mark.parametrize(
-    ("line", "severity", "conditions"),
+    ("line", "severity"),
     [
-        ("replica, timeline 2, up to date; excluded from failover", "", "following no-failover"),
-        (
-            "warning: replica, timeline 2, 1 kB behind; WAL replay is stalled",
-            "warning",
-            "following replay-stalled",
-        ),
-        ("warning: cannot copy from n1: no route; replica, timeline 2, up to date", "warning", ""),
-        ("warning: its data has been preserved; 3 MB free", "warning", "data-preserved low-space"),
-        ("migrating to n2", "", "migrating"),
-        ("critical: it is not migrating", "critical", ""),
-        ("note: a user's own agent", "", ""),
+        ("warning: replica, timeline 2; WAL replay is stalled", "warning"),
+        ("critical: it is not migrating", "critical"),
+        ("migrating to n2", ""),
+        ("note: a user's own agent", ""),
     ],
 )
-def test_line_of_a_released_agent_is_translated(line: str, severity: str, conditions: str):
+def test_line_without_fields_has_a_severity_but_no_conditions(line: str, severity: str):
     health = received(line)
-    assert (health.line, health.severity) == (line, severity)
-    assert health.conditions == set(conditions.split())
+    assert (health.line, health.severity, health.conditions) == (line, severity, frozenset())
 
 
 def test_combined_health_has_the_worst_severity_and_all_conditions():

@@ -39,7 +39,7 @@ TARGETS: Final = {
     # Readiness ratings
     "pcsx/readiness/fence_readiness.py": ("tests/readiness/test_fence_readiness.py",),
     "pcsx/readiness/obstacles.py": ("tests/readiness/test_obstacles.py",),
-    "pcsx/common/assessment.py": ("tests/readiness/test_assessment.py",),
-    "pcsx/readiness/takeovers.py": ("tests/readiness/test_assessment.py",),
-    "pcsx/readiness/verdict.py": ("tests/readiness/test_assessment.py",),
+    "pcsx/common/assessment.py": ("tests/common/test_assessment.py",),
+    "pcsx/readiness/takeovers.py": ("tests/common/test_assessment.py",),
+    "pcsx/readiness/verdict.py": ("tests/common/test_assessment.py",),
 }
