@@ -103,7 +103,7 @@ def test_resource_that_an_operator_disabled_stays_disabled(cluster: Collection):
 def test_app_prunes_and_does_not_return_its_file(cluster: Collection):
     options = {"owner": "shop", "prune": True, "force": True}
     made = cluster.run("app", content=SHOP + '[app.blog]\ncommand = "/opt/blog"\n', **options)
-    assert "/opt/serve" in json.dumps(made) and "geheim" not in json.dumps(made)
+    assert "/opt/serve" in repr(made) and "geheim" not in repr(made)
 
     assert cluster.run("app", content=SHOP, **options)["changed"]
     assert b"shop-server" in cluster.file.read_bytes() and b"blog" not in cluster.file.read_bytes()

@@ -120,11 +120,13 @@ import sys
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.resources import set_meta
 from pcsx.cib.security.change_rights import forbidden_places
+from pcsx.cib.security.secrets import with_stars
 from pcsx.cib.security.subject import Subject
 
 cib = Cib.from_bytes(open(sys.argv[1], "rb").read())
 planted = set_meta(cib, "shop", {"pcsx-secret-revisions": "{}"})
 assert any(forbidden_places(cib, planted, Subject("operator")))
+assert b"opaque-word" in cib.to_bytes() and b"opaque-word" not in with_stars(cib).to_bytes()
 """
 
 
@@ -147,8 +149,6 @@ def test_release_protects_the_revisions_and_can_update_the_service(shell: Shell,
     assert "0.7.0" in run_released("-m", "pcsx", "--version")
 
     run_released("-c", AS_OPERATOR, str(shell.path))
-    shown = run_released(*pcsx, "config")
-    assert "pcsx-secret-revisions" in shown and "opaque-word" not in shown
 
     run_released(*pcsx, "recipe", "app", "shop", "command=/opt/new", "--update")
     assert 'command = "/opt/new"' in shell("app export shop").out
