@@ -26,6 +26,8 @@ CAUSE_PREFIX: Final = "pcsx-cause:"
 """Begins a line on which a failed `validate-all` prints a code for its exit reason."""
 SETTINGS_REJECTED: Final = "settings-rejected"
 """The code for settings that the server itself does not accept."""
+WAKE_PREFIX: Final = "pcsx-wake-"
+"""When this private attribute changes, the other nodes monitor the resource that it names."""
 _SEVERITIES: Final[tuple[HealthSeverity, ...]] = ("", "warning", "critical")
 
 
@@ -61,6 +63,8 @@ class VolumeState(TypedDict):
     resync_percent: int | None
     """How much of the data the copy that is being resynchronized has. Null without a resync."""
     is_encrypted: bool
+    verify_percent: NotRequired[int | None]
+    """How far a verification has come. Release 0.7 cannot verify, and leaves this out."""
 
 
 class ReplicaState(TypedDict, total=False):

@@ -13,8 +13,10 @@ from pcsx.tools.exits import ERROR
 from pcsx.tools.port import ToolFacts, ToolResult, shown
 
 _CLUSTER_NAME_KEY: Final = "totem.cluster_name"
-_LINEAGE_KEY: Final = "pcsx.lineage"
-"""Corosync has no such key, so it is shown only on request."""
+_OWN_PREFIX: Final = "nodelist.pcsx."
+"""Corosync has no such keys, so they are shown only on request. Every release answers a request for
+keys below `nodelist` without an error, which an agent needs while its daemon is being upgraded.
+"""
 
 
 def corosync_cmapctl(call: ToolCall) -> ToolResult:
@@ -25,10 +27,12 @@ def corosync_cmapctl(call: ToolCall) -> ToolResult:
     if call.options.get("map", "icmap") != "icmap":
         keys: dict[str, str] = {}
     elif all(
-        key_name in (_CLUSTER_NAME_KEY, _LINEAGE_KEY) or key_name.startswith("nodelist")
-        for key_name in wanted
+        key_name == _CLUSTER_NAME_KEY or key_name.startswith("nodelist") for key_name in wanted
     ):
-        keys = _node_keys(call.facts) | {f"{_LINEAGE_KEY} (str)": f"{call.facts.lineage:016x}"}
+        keys = _node_keys(call.facts)
+        if any(key_name.startswith(_OWN_PREFIX) for key_name in wanted):
+            keys[f"{_OWN_PREFIX}lineage (str)"] = f"{call.facts.lineage:016x}"
+            keys[f"{_OWN_PREFIX}failure_timeout (u32)"] = str(call.facts.failure_timeout_ms)
     else:
         all_keys = call.host.corosync_keys().items()
         keys = {key: value for key, value in all_keys if not key.startswith("nodelist.")}

@@ -88,6 +88,8 @@ class ToolFacts:
     """The working set of `document`, if it was read already."""
     lineage: int = 0
     """The id of the cluster's log, which `force-new` changes."""
+    failure_timeout_ms: int = 0
+    """How long a node may be silent before it counts as failed."""
 
     def node(self, name: str) -> NodeFacts | None:
         """Return the node called *name*, ignoring case, or None."""

@@ -74,6 +74,7 @@ from pcsx.daemon.member.state_writer import StateWriter
 from pcsx.daemon.member.stop_deadlines import StopDeadlines
 from pcsx.daemon.member.ticket_keeper import TicketKeeper
 from pcsx.daemon.member.watchdog_keeper import WatchdogKeeper
+from pcsx.daemon.member.woken_monitors import WokenMonitors
 from pcsx.daemon.owners import EventHandler
 from pcsx.daemon.ports.dialogue import Credentials
 from pcsx.daemon.ports.member import MemberPort
@@ -325,6 +326,7 @@ class MemberComponents:
         add(DataWatch(local.executor.host, self.readiness_checks, job_ids))
         self._observers = add(ServiceObservers(state, local, own_report, member_port, job_ids))
         add(SuspendedStorage(state, local, own_report))
+        add(WokenMonitors(state, local))
         add(WriteProbes(state, local, own_report, member_port, job_ids))
         add(ReadableReplicas(state, local, own_report))
         self.copy_search = add(CopySearch(state, controller, member_port, job_ids))

@@ -189,6 +189,7 @@ def facts_of(member: Member) -> ToolFacts:
         ),
         quorate=cluster_state.quorum.quorate,
         lineage=cluster_state.config.lineage,
+        failure_timeout_ms=cluster_state.config.timers.down_ms,
         cib=cluster_state.ledger.replica.cib,
         document=cluster_state.document,
         running=lambda: _running(member),

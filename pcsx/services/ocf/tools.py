@@ -17,7 +17,7 @@ from importlib.machinery import SourcelessFileLoader
 from types import ModuleType
 from typing import Final
 
-from pcsx.common.health import AgentHealth
+from pcsx.common.health import WAKE_PREFIX, AgentHealth
 from pcsx.services.ocf.call import ActionFailed, as_caller
 from pcsx.system.programs import run_program
 
@@ -42,15 +42,26 @@ def call_tool(name: str, *arguments: str) -> str:
     return output.strip()
 
 
-def publish_attribute(name: str, value: str) -> None:
-    """Set a private attribute of this node unless it has that *value*; an empty one deletes it.
+def publish_attribute(name: str, value: str) -> bool:
+    """Set a private attribute of this node, and return whether it changed. "" deletes it.
 
     Only the cluster knows what it has. A local note of the last value could outlive the attribute.
     """
     tool = ("attrd_updater", f"--name={name}")
     current = call_tool(*tool, "--query")
-    if not current.endswith(f'value="{value}"') and (current or value):
-        call_tool(*tool, "--private", f"--update={value}" if value else "--delete")
+    if current.endswith(f'value="{value}"') or not (current or value):
+        return False
+
+    call_tool(*tool, "--private", f"--update={value}" if value else "--delete")
+    return True
+
+
+def wake_peers() -> None:
+    """Have the other instances of this clone run their monitors now."""
+    resource = os.environ.get("OCF_RESOURCE_INSTANCE", "").partition(":")[0]
+    tool = ("attrd_updater", f"--name={WAKE_PREFIX}{resource}")
+    is_odd = call_tool(*tool, "--query").endswith('value="1"')
+    call_tool(*tool, "--private", f"--update={2 if is_odd else 1}")
 
 
 def publish_score(resource: str, score: str) -> None:
@@ -77,9 +88,18 @@ def read_node_addresses() -> dict[str, str]:
 
 def read_lineage() -> str:
     """Return the id of the cluster's log, which `force-new` changes; empty from an old daemon."""
-    # The name keeps such a daemon from failing, so that any failure is a real one.
-    keys = call_tool("corosync-cmapctl", "totem.cluster_name", "pcsx.lineage")
-    return "".join(re.findall(r"^pcsx\.lineage \(str\) = (\w+)$", keys, re.M))
+    return _read_own_key("lineage")
+
+
+def read_failure_timeout_ms() -> int:
+    """Return how long a node may be silent before it counts as failed; 0 from an old daemon."""
+    return int(_read_own_key("failure_timeout") or 0)
+
+
+def _read_own_key(name: str) -> str:
+    # The cluster's name keeps an old daemon from failing, so that any failure is a real one.
+    keys = call_tool("corosync-cmapctl", "totem.cluster_name", f"nodelist.pcsx.{name}")
+    return "".join(re.findall(rf"^nodelist\.pcsx\.{name} \(\w+\) = (\w+)$", keys, re.M))
 
 
 def read_virtual_ip() -> str:
