@@ -13,6 +13,7 @@ from collections import deque
 from collections.abc import Iterable
 from typing import Final, NamedTuple
 
+from pcsx.catalog.tables import RECORD_PREFIXES
 from pcsx.cib.changes.authors import AGENT, is_person
 from pcsx.cib.changes.patch import Patch, diff, rebase
 from pcsx.cib.changes.replica import Change
@@ -65,6 +66,13 @@ class Record:
     def is_by_person(self) -> bool:
         """Return whether a person made the change, and not an agent or the cluster itself."""
         return is_person(self.change.client_id) and not self._is_by_drbd
+
+    @property
+    def is_agent_record(self) -> bool:
+        """Return whether an agent has only replaced one of its records, which no person reads."""
+        words = self.change.command.split()
+        is_record = any(word.removeprefix("--name=").startswith(RECORD_PREFIXES) for word in words)
+        return is_record and self.change.client_id.startswith(AGENT)
 
     @property
     def _is_by_drbd(self) -> bool:

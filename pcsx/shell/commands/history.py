@@ -52,7 +52,8 @@ def _show_changes(run: Run, history: ChangeHistory) -> None:
             "moves."
         )
 
-    records = history.newest(_limit(run))
+    records = [record for record in history.newest() if not record.is_agent_record]
+    records = records[: _limit(run)]
     if run.as_json:
         names = option_names(run)
         run.give([to_json(record, names) for record in records])

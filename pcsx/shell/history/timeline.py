@@ -70,7 +70,8 @@ class TimelineEntry:
 
 def timeline(run: Run, history: ChangeHistory, since: datetime | None) -> list[TimelineEntry]:
     """Return the events since *since*, oldest first; a file has only changes."""
-    entries = [_command_entry(records) for records in history.commands()]
+    commands = (records for records in history.commands() if not records[-1].is_agent_record)
+    entries = [_command_entry(records) for records in commands]
     if run.is_live:
         recorded = read_events(run, since)
         entries += map(_event_entry, reversed(recorded["events"]))
