@@ -201,7 +201,7 @@ _pcsx_words() {
         'ticket') printf '%s\n' 'activate' 'cleanup' 'grant' 'revoke' 'show' 'standby' 'time' ;;
         'transition') printf '%s\n' 'graph' 'list' 'replay' 'show' ;;
         'vm') printf '%s\n' 'convert' 'define' 'show' ;;
-        'volume') printf '%s\n' 'grow' 'promote' 'release' 'relocate' 'status' ;;
+        'volume') printf '%s\n' 'grow' 'promote' 'rebuild' 'release' 'relocate' 'status' 'verify' ;;
     esac
 }
 
@@ -627,6 +627,7 @@ _pcsx_kinds() {
         'tag update') printf '%s\n' 'bundle' 'clone' 'device' 'group' 'primitive' 'tag' ;;
         'undo') printf '%s\n' 'reply' ;;
         'volume promote') printf '%s\n' 'node' ;;
+        'volume rebuild') printf '%s\n' 'node' ;;
         'volume relocate') printf '%s\n' 'node' ;;
         'why') printf '%s\n' 'reply' ;;
     esac
@@ -1160,9 +1161,11 @@ _pcsx_is() {
         'volume') printf '%s\n' open ;;
         'volume grow') printf '%s\n' open ;;
         'volume promote') printf '%s\n' open ;;
+        'volume rebuild') printf '%s\n' open ;;
         'volume release') printf '%s\n' open ;;
         'volume relocate') printf '%s\n' open ;;
         'volume status') printf '%s\n' open ;;
+        'volume verify') printf '%s\n' open ;;
         'web') printf '%s\n' open ;;
         'why') printf '%s\n' open ;;
         'witness') printf '%s\n' open ;;

@@ -402,7 +402,7 @@ function __pcsx_words
         case 'vm'
             printf '%s\n' 'convert	Convert VirtualDomain resources to the ocf:pcsx:vm agent.' 'define	Replace the domain XML of a guest.' 'show	Print the domain XML that is used to start a guest.'
         case 'volume'
-            printf '%s\n' 'grow	Enlarge a volume while its service is running.' 'promote	Serve a stale copy, and lose the writes that only the other copy has.' 'release	Turn a volume back into plain directories, on the node where it is mounted.' 'relocate	Bring the standby copy to NODE, so that the service can move there.' 'status	Show where the copies are, the free space, and the original directories that are kept.'
+            printf '%s\n' 'grow	Enlarge a volume while its service is running.' 'promote	Serve a stale copy, and lose the writes that only the other copy has.' 'rebuild	Discard the standby copy on NODE, and build it again from the primary\'s.' 'release	Turn a volume back into plain directories, on the node where it is mounted.' 'relocate	Bring the standby copy to NODE, so that the service can move there.' 'status	Show where the copies are, the free space, the last verification, and kept originals.' 'verify	Compare the two copies block by block, while the service is running.'
     end
 end
 
@@ -1242,6 +1242,8 @@ function __pcsx_kinds
         case 'undo'
             printf '%s\n' 'reply'
         case 'volume promote'
+            printf '%s\n' 'node'
+        case 'volume rebuild'
             printf '%s\n' 'node'
         case 'volume relocate'
             printf '%s\n' 'node'
@@ -2304,11 +2306,15 @@ function __pcsx_is
             printf '%s\n' open
         case 'volume promote'
             printf '%s\n' open
+        case 'volume rebuild'
+            printf '%s\n' open
         case 'volume release'
             printf '%s\n' open
         case 'volume relocate'
             printf '%s\n' open
         case 'volume status'
+            printf '%s\n' open
+        case 'volume verify'
             printf '%s\n' open
         case 'web'
             printf '%s\n' open

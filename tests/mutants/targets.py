@@ -35,7 +35,12 @@ TARGETS: Final = {
         "tests/services/postgresql/agent/test_election.py",
     ),
     "pcsx/services/postgresql/agent/rules.py": ("tests/services/postgresql/agent/test_rules.py",),
-    "pcsx/services/volume/decisions.py": ("tests/services/volume/test_decisions.py",),
+    "pcsx/services/volume/decisions.py": (
+        "tests/services/volume/test_decisions.py",
+        "tests/services/volume/test_proof.py",
+    ),
+    "pcsx/services/volume/proof.py": ("tests/services/volume/test_proof.py",),
+    "pcsx/services/volume/verification.py": ("tests/services/volume/test_verification.py",),
     # Readiness ratings
     "pcsx/readiness/fence_readiness.py": ("tests/readiness/test_fence_readiness.py",),
     "pcsx/readiness/obstacles.py": ("tests/readiness/test_obstacles.py",),

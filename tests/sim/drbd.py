@@ -1,7 +1,8 @@
 """A model of DRBD 8.4 with `fencing resource-and-stonith`, for one resource.
 
 It has the states, the generation identifiers and the handler calls of the kernel's driver. The
-data is the set of the writes that a disk has received.
+data is the set of the writes that a disk has received, and each write is a block of its own. As in
+the driver, a resync copies only what the bitmaps mark, unless a disk has no generation in common.
 """
 
 from __future__ import annotations
@@ -19,7 +20,8 @@ if TYPE_CHECKING:
     from tests.sim.cluster import Cluster
 
 TICK_MS: Final = 200
-DETECTION_MS: Final = (2000, 3000)
+DETECTION_MS: Final = (3000, 4000)
+VERIFY_MS: Final = 12_000
 RESYNC_MS: Final = (200, 200, 1000, 6000)
 NEW: Final = 0
 """The generation of a disk that has never had data."""
@@ -31,6 +33,12 @@ class BackingDisk:
     """The data and DRBD's metadata, which survive a power cut."""
 
     writes: set[int] = field(default_factory=set)
+    counter: int = 0
+    """The volume's counter, which is a block like any other."""
+    changes: int = 0
+    """Stands for the ctime of its files."""
+    marked: set[int] = field(default_factory=set)
+    """The bitmap."""
     generation: int = NEW
     peers_generation: int | None = None
     """The generation from which the bitmap tracks changes."""
@@ -56,11 +64,7 @@ class Device:
     notices_loss_ms: int | None = None
     resync_ends_ms: int | None = None
     is_suspended: bool = False
-
-    @property
-    def has_unsent_blocks(self) -> bool:
-        has_crashed = self.backing.was_primary and not self.is_primary
-        return has_crashed or self.backing.peers_generation is not None
+    verification_ends_ms: int | None = None
 
     def state(self) -> MirrorState:
         is_connected = self.peer is not None
@@ -73,6 +77,9 @@ class Device:
             is_standalone=self.wanted is None,
             is_suspended=self.is_suspended,
             resync_percent=None if self.resync_ends_ms is None else 50,
+            is_peer_primary=is_connected and self.peer.is_primary,
+            unsynced_blocks=len(self.backing.marked),
+            verify_percent=None if self.verification_ends_ms is None else 50,
         )
 
     def set_disk(self, state: DiskState) -> None:
@@ -97,8 +104,10 @@ class Drbd:
         self.is_link_cut = False
         """Whether the mirror's traffic is dropped, although the ring's is not."""
         self.split_brains: set[int] = set()
+        self.full_resyncs = 0
 
     def attach(self, id: int, backing: BackingDisk) -> None:
+        backing.changes += 1
         disk = backing.state
         if disk is DiskState.UP_TO_DATE and not backing.is_peer_outdated:
             disk = DiskState.CONSISTENT
@@ -170,15 +179,52 @@ class Drbd:
 
     def write(self, device: Device, number: int) -> bool:
         """Write on the primary *device*, and return whether the write is acknowledged."""
-        if device.is_suspended or DiskState.UP_TO_DATE not in (device.disk, device.peer_disk):
-            return False
-        if device.peer is not None and not self._is_link_up(device):
-            return False
+        disks = self._disks_for_write(device)
+        for backing in disks:
+            backing.writes.add(number)
+            if len(disks) == 1:
+                backing.marked.add(number)
+        return bool(disks)
 
-        for holder in filter(None, (device, device.peer)):
-            if holder.disk is not DiskState.MISSING:
-                holder.backing.writes.add(number)
-        return True
+    def count(self, device: Device) -> int | None:
+        """Increment the volume's counter on the primary *device*; return it if that succeeds."""
+        disks = self._disks_for_write(device)
+        if not disks:
+            return None
+
+        source = device if device.disk is DiskState.UP_TO_DATE else device.peer
+        counter = source.backing.counter + 1
+        for backing in disks:
+            backing.counter = counter
+        return counter
+
+    def _disks_for_write(self, device: Device) -> list[BackingDisk]:
+        if device.is_suspended or DiskState.UP_TO_DATE not in (device.disk, device.peer_disk):
+            return []
+        if device.peer is not None and not self._is_link_up(device):
+            return []
+
+        holders = filter(None, (device, device.peer))
+        disks = [holder.backing for holder in holders if holder.disk is not DiskState.MISSING]
+        for backing in disks:
+            backing.changes += 1
+        return disks
+
+    def verify(self, device: Device, duration_ms: int = VERIFY_MS) -> None:
+        """Begin a verification, or change when the one that is running ends."""
+        for end in filter(None, (device, device.peer)):
+            end.verification_ends_ms = self._cluster.now_ms + duration_ms
+
+    def _continue_verification(self, device: Device) -> None:
+        ends_ms = device.verification_ends_ms
+        if ends_ms is None:
+            return
+
+        # The differences are in the middle of the volume.
+        if self._cluster.now_ms >= ends_ms - VERIFY_MS // 2:
+            device.backing.marked |= device.backing.writes ^ device.peer.backing.writes
+        if self._cluster.now_ms >= ends_ms:
+            device.verification_ends_ms = None
 
     def tick(self) -> None:
         now_ms = self._cluster.now_ms
@@ -191,6 +237,7 @@ class Drbd:
             elif self._is_link_up(device):
                 device.notices_loss_ms = None
                 self._continue_resync(device)
+                self._continue_verification(device)
             elif device.notices_loss_ms is None:
                 device.notices_loss_ms = now_ms + self._chance.randint(*DETECTION_MS)
             elif now_ms >= device.notices_loss_ms:
@@ -210,6 +257,7 @@ class Drbd:
         device.peer = None
         device.notices_loss_ms = None
         device.resync_ends_ms = None
+        device.verification_ends_ms = None
         if device.peer_disk in _GOOD_OR_UNKNOWN or device.peer_disk is DiskState.MISSING:
             device.peer_disk = None
 
@@ -285,11 +333,20 @@ class Drbd:
         if not is_due or device.disk is not DiskState.UP_TO_DATE:
             return
 
-        target.backing.writes = set(device.backing.writes)
+        marked = device.backing.marked | target.backing.marked
+        common_generations = {device.backing.generation, device.backing.peers_generation} - {NEW}
+        if target.backing.generation not in common_generations:
+            marked = device.backing.writes | target.backing.writes
+            self.full_resyncs += 1
+
+        target.backing.writes = (target.backing.writes - marked) | (device.backing.writes & marked)
+        target.backing.counter = device.backing.counter
+        target.backing.changes += 1
         target.backing.generation = device.backing.generation
         target.set_disk(DiskState.UP_TO_DATE)
         for end in (device, target):
             end.resync_ends_ms = None
+            end.backing.marked = set()
             end.backing.peers_generation = None
             end.backing.is_peer_outdated = False
             end.backing.was_primary = end.is_primary

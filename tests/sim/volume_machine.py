@@ -17,6 +17,7 @@ from pcsx.services.filesystem.probe import WriteProbe, WriteState
 from pcsx.services.ocf import tools
 from pcsx.services.ocf.call import FAILED, OK, ActionFailed
 from pcsx.services.volume import agent
+from pcsx.services.volume.agent.backing import Disks
 from pcsx.services.volume.agent.mounts import Space
 from pcsx.services.volume.decisions import DiskState, LocalCopy, MirrorState
 from pcsx.tools.call import ToolCall, answer
@@ -28,9 +29,11 @@ if TYPE_CHECKING:
     from tests.sim.volumes import Volumes
 
 SIZE: Final = 1 << 30
+FLUSHER: Final = "flusher"
+"""Set in `VolumeFiles.run` while the process that increments the counter is running."""
 _EPOCH_S: Final = 1_800_000_000
 _TOOL_MS: Final = 60_000
-_QUERIES: Final = {"--query", "--partition", "nodelist", "pcsx.lineage"}
+_QUERIES: Final = {"--query", "--partition", "--quorum", "nodelist", "totem.cluster_name"}
 _MODULES: Final = [
     import_module(f"{agent.__name__}.{name}")
     for _, name, _ in pkgutil.iter_modules(agent.__path__)
@@ -45,6 +48,10 @@ class VolumeFiles:
     local: LocalCopy = field(default_factory=LocalCopy)
     backing: BackingDisk = field(default_factory=BackingDisk)
     set_aside: list[BackingDisk] = field(default_factory=list)
+    restores: int = 0
+    """How often a backup has replaced the files."""
+    pending_blocks: dict[int, bytes] = field(default_factory=dict)
+    kept_blocks: dict[int, bytes] = field(default_factory=dict)
     run: dict[str, str] = field(default_factory=dict)
     mounts: list[str] = field(default_factory=list)
     cleanup: dict[str, str] | None = None
@@ -106,6 +113,13 @@ class Surroundings:
                 monotonic=lambda: self._cluster.now_ms / 1000,
                 sleep=lambda duration_s: self._program.sleep(int(duration_s * 1000)),
             ),
+            "ReplacedBlocks": lambda name: self._replaced_blocks(),
+            "read_counter": lambda device: files.backing.counter,
+            "find_marked_blocks": lambda *_: iter(sorted(files.backing.marked)),
+            "read_blocks": lambda device, numbers: {
+                number: b"written" if number in files.backing.writes else b"" for number in numbers
+            },
+            "keep_flushing": lambda *_: self._remember(FLUSHER),
             "bind": lambda root, directory: files.mounts.append(directory),
             "probe_writes": lambda *_, **__: WriteProbe(WriteState.WRITABLE),
             "create_token": self._volumes.create_token,
@@ -186,10 +200,14 @@ class Surroundings:
 
         def prepare(needed_bytes: int, *, keeps_old: bool) -> None:
             self._work()
-            if keeps_old:
-                files.set_aside.append(files.backing)
+            old = files.backing
             files.local = LocalCopy()
-            files.backing = BackingDisk()
+            files.backing = BackingDisk(changes=old.changes + 1)
+            if keeps_old:
+                files.set_aside.append(old)
+            else:
+                files.backing.writes = set(old.writes)
+                files.backing.counter = old.counter
 
         def set_token(token: str) -> None:
             self._work()
@@ -205,13 +223,35 @@ class Surroundings:
             file_system_id="",
             read_copy=lambda: files.local,
             disks=lambda: None,
-            attach=lambda: None,
+            attach=lambda: Disks("data", "metadata"),
+            fingerprint=lambda: f"{files.local.token}-{files.backing.changes}",
+            create_canary=lambda: None,
+            identify_files=lambda: str(files.restores),
             capacity_bytes=lambda: SIZE,
             find_obstacle=lambda *_, **__: "",
             reserve_space=lambda: None,
             prepare=prepare,
             set_token=set_token,
             save=save,
+        )
+
+    def _replaced_blocks(self) -> SimpleNamespace:
+        files = self._files
+
+        def keep(blocks) -> None:
+            self._work()
+            files.pending_blocks = blocks | files.pending_blocks
+
+        def conclude(differing) -> None:
+            files.kept_blocks |= {number: files.pending_blocks[number] for number in differing}
+            files.pending_blocks = {}
+
+        return SimpleNamespace(
+            directory="/replaced",
+            is_pending=lambda: bool(files.pending_blocks),
+            read_pending=lambda: files.pending_blocks,
+            keep=keep,
+            conclude=conclude,
         )
 
     def _mount(self, device: str, root: str) -> None:
@@ -223,6 +263,7 @@ class Surroundings:
         if self._files.mounts:
             self._await_storage()
         self._files.mounts.clear()
+        self._files.run[FLUSHER] = ""
 
     def _await_storage(self) -> None:
         self._work()
@@ -243,7 +284,7 @@ class Surroundings:
 
             return after_a_while
 
-        def connect(connection) -> None:
+        def connect(connection, options) -> None:
             run["connection"] = " ".join(connection)
             drbd.devices[id].wanted = connection
 
@@ -273,7 +314,11 @@ class Surroundings:
             forget_split_brain=lambda: None,
             configure=lambda *_: None,
             create_metadata=self._work,
-            grow=self._work,
+            grow=step(lambda **_: None),
+            adjust=lambda options: None,
+            verify=step(lambda rate_kib, resumes: drbd.verify(drbd.devices[id])),
+            stop_verifying=step(lambda: drbd.verify(drbd.devices[id], 0)),
+            lift_rate_limit=self._work,
             bring_up=step(lambda minor: drbd.attach(id, self._files.backing)),
             connect=step(connect),
             disconnect=step(disconnect),
@@ -281,7 +326,6 @@ class Surroundings:
             demote=step(lambda: drbd.demote(drbd.devices[id])),
             resume_writes=step(lambda: drbd.resume(drbd.devices[id])),
             take_down=step(lambda: drbd.remove(id)),
-            has_unsent_blocks=lambda: drbd.devices[id].has_unsent_blocks,
             kill_handlers=lambda: self._volumes.kill_handlers(id),
             suspend_writes=lambda: setattr(drbd.devices[id], "is_suspended", True),
             has_disk_requests=lambda: False,
@@ -296,5 +340,5 @@ _WITHOUT_EFFECT: Final = (
     "load_module",
     "_validate",
     "unprotect",
-    "keep_flushing",
+    "read_flush_error",
 )

@@ -6,6 +6,7 @@ them all, and the copies must never diverge.
 
 from __future__ import annotations
 
+import copy
 from collections import defaultdict
 from collections.abc import Callable
 from random import Random
@@ -17,9 +18,18 @@ from pcsx.protocol import Tool
 from pcsx.services.ocf.call import OK
 from pcsx.services.ocf.kill import CLEANUP_S
 from pcsx.services.volume.agent import actions, fence_peer
+from pcsx.services.volume.agent.flushing import COUNTER
 from pcsx.services.volume.agent.promotion import PEER_IS_STALE
+from pcsx.services.volume.agent.verifying import UNBROKEN
 from pcsx.services.volume.decisions import DiskState
-from pcsx.services.volume.record import COPY_REQUEST, RECORD_SET, parse_record, record_name
+from pcsx.services.volume.integrity import IntegrityRecord, integrity_name, parse_integrity
+from pcsx.services.volume.record import (
+    COPY_REQUEST,
+    RECORD_SET,
+    VERIFY_REQUEST,
+    parse_record,
+    record_name,
+)
 from pcsx.tools.call import ToolCall, answer
 from tests.sim import programs
 from tests.sim.agents import AgentCall, AgentModel
@@ -27,7 +37,7 @@ from tests.sim.cluster import Cluster
 from tests.sim.cluster_faults import Scene
 from tests.sim.drbd import TICK_MS, BackingDisk, Device, Drbd
 from tests.sim.machine import Machine
-from tests.sim.volume_machine import Surroundings, VolumeFiles
+from tests.sim.volume_machine import FLUSHER, Surroundings, VolumeFiles
 
 NAME: Final = "shop-1"
 AGENT: Final = "shop-volume"
@@ -132,6 +142,7 @@ class Volumes(AgentModel):
     def call_handler(self, device: Device, on_exit: Callable[[bool], None]) -> None:
         """Run the fence-peer handler, which outlives the daemon."""
         id = device.id
+        self.files[id].run[UNBROKEN] = ""
         if self.files[id].run.get(PEER_IS_STALE):
             on_exit(True)
             return
@@ -192,7 +203,19 @@ class Volumes(AgentModel):
             is_running = SERVICE in machine.services and machine.paused_until_ms <= cluster.now_ms
             if is_running and self.files[machine.id].mounts:
                 self._write(machine)
+            if cluster.now_ms % 1000 < TICK_MS and machine.paused_until_ms <= cluster.now_ms:
+                self._flush(machine)
         cluster.at(TICK_MS, self._tick)
+
+    def _flush(self, machine: Machine) -> None:
+        run = self.files[machine.id].run
+        if run.get(FLUSHER) and (counter := self.drbd.count(self.drbd.devices[machine.id])):
+            run[COUNTER] = str(counter)
+
+    def back_up(self, id: int) -> VolumeFiles:
+        """Return what a snapshot of the disk of machine *id* has now."""
+        files = self.files[id]
+        return VolumeFiles(files.local, copy.deepcopy(files.backing))
 
     def _write(self, machine: Machine) -> None:
         now_ms = self.cluster.now_ms
@@ -210,9 +233,15 @@ class Volumes(AgentModel):
             self.cluster.judge.fail("V1 no acknowledged write is lost", text)
 
     def record(self):
+        return parse_record(self._read_property(record_name(NAME)))
+
+    def integrity(self) -> IntegrityRecord:
+        return parse_integrity(self._read_property(integrity_name(NAME)))
+
+    def _read_property(self, name: str) -> str:
         member = next(machine.member for machine in self.cluster.members() if machine.member)
-        call = ToolCall("crm_attribute", (*_RECORD, "--query", "--quiet"), {}, facts_of(member))
-        return parse_record(answer(call).stdout)
+        words = ("--type=crm_config", f"--name={name}", "--query", "--quiet")
+        return answer(ToolCall("crm_attribute", words, {}, facts_of(member))).stdout
 
     def is_mirrored(self) -> bool:
         primary = self.primary()
@@ -225,6 +254,8 @@ class Volumes(AgentModel):
         record = self.record()
         if not self.is_mirrored() or record is None or len(record.current) < 2:
             return f"the volume is not mirrored: {record}"
+        if self.primary().backing.writes != self.primary().peer.backing.writes:
+            return "the copies differ"
         if self.cluster.now_ms - self.last_write_ms > 2 * TICK_MS:
             return "the volume accepts no writes"
         return ""
@@ -243,7 +274,7 @@ def cut_mirror(scene: Scene) -> None:
     drbd = volumes_of(scene.cluster).drbd
     drbd.is_link_cut = True
     scene.note("the mirror's link is cut")
-    duration_ms = scene.chance.choice((1500, 2500, 3200, 8000, 30_000))
+    duration_ms = scene.chance.choice((1500, 3500, 4200, 8000, 30_000))
     scene.cluster.at(duration_ms, lambda: setattr(drbd, "is_link_cut", False))
 
 
@@ -253,7 +284,7 @@ def cut_mirror_and_crash(scene: Scene) -> None:
     primary = volumes_of(cluster).primary()
     cut_mirror(scene)
     if primary is not None:
-        cluster.run(scene.chance.randint(2000, 4000))
+        cluster.run(scene.chance.randint(3000, 5000))
         cluster.power_off(primary.id)
         scene.boot_later(primary.id, 2000, 20_000)
 
@@ -288,6 +319,41 @@ def erase_copy(scene: Scene) -> bool:
         volumes_of(scene.cluster).files[device.id] = VolumeFiles(backing=BackingDisk())
         scene.boot_later(device.id, 500, 20_000)
     return device is not None
+
+
+def roll_back_copy(scene: Scene) -> bool:
+    """Have one machine crash, or all, and one come back with its copy as it was a while ago."""
+    cluster = scene.cluster
+    volumes = volumes_of(cluster)
+    if volumes.primary() is None:
+        return False
+
+    backups = {id: volumes.back_up(id) for id in volumes.drbd.devices}
+    counter = volumes.primary().backing.counter
+    cluster.run(scene.chance.choice((4000, 10_000)))
+
+    # A snapshot from the last two seconds before all machines stop cannot be told from a crash.
+    primary = volumes.primary()
+    if primary is None or primary.backing.counter < counter + 3:
+        return False
+    device = _choose_redundant_copy(scene)
+    if device is None or device.id not in backups:
+        return False
+
+    scene.note(f"the copy on n{device.id} is rolled back")
+    for id in scene.chance.choice(([device.id], scene.ids)):
+        cluster.power_off(id)
+        scene.boot_later(id, 500, 20_000)
+    volumes.files[device.id] = backups[device.id]
+    return True
+
+
+def request_verification(scene: Scene) -> None:
+    """Ask the primary to compare the copies."""
+    if primary := volumes_of(scene.cluster).primary():
+        node = scene.cluster.machines[primary.id].name
+        words = (f"--node={node}", f"--name={record_name(NAME)}", f"--update={VERIFY_REQUEST}")
+        scene.ask(Tool("crm_attribute", words))
 
 
 def relocate_copy(scene: Scene) -> None:

@@ -12,6 +12,7 @@ from pcsx.cib.document import Cib
 from pcsx.cib.edit import read, tree
 from pcsx.cib.elements import RESOURCES
 from pcsx.cib.properties.attributes import property_of
+from pcsx.services.volume.integrity import IntegrityRecord, integrity_name, parse_integrity
 from pcsx.services.volume.paths import split_directories
 from pcsx.services.volume.record import VolumeRecord, parse_record, record_name
 from pcsx.services.volume.settings import parse_size
@@ -70,6 +71,11 @@ def find_volumes(cib: Cib) -> list[ConfiguredVolume]:
 def read_record(cib: Cib, name: str) -> VolumeRecord | None:
     """Return the record of the volume *name*, which outlasts its resources."""
     return parse_record(property_of(cib, record_name(name)) or "")
+
+
+def read_integrity(cib: Cib, name: str) -> IntegrityRecord:
+    """Return the integrity record of the volume *name*."""
+    return parse_integrity(property_of(cib, integrity_name(name)) or "")
 
 
 def find_users(cib: Cib, wall: datetime) -> dict[str, list[str]]:

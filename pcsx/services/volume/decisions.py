@@ -9,6 +9,7 @@ One invariant keeps the data: **each node in the record's `current` has every ac
   is observed, and `without_peer` always makes a new revision. So a write that is based on an older
   observation, or that comes from a former primary, is never committed.
 - `force-new` can discard revisions. A record from before it counts only if no copy has a newer one.
+- A copy may have been replaced by an older version of itself. `proof.py` deals with that.
 """
 
 from __future__ import annotations
@@ -17,6 +18,8 @@ from collections.abc import Collection, Mapping
 from enum import Enum, auto
 from typing import Final, NamedTuple
 
+from pcsx.services.volume import proof
+from pcsx.services.volume.proof import CopyDoubt
 from pcsx.services.volume.record import NodeReport, VolumeCopy, VolumeRecord, loss_request
 from pcsx.services.volume.settings import VolumeSettings
 
@@ -52,6 +55,15 @@ class MirrorState(NamedTuple):
     """Whether it is neither connected nor trying to connect."""
     is_suspended: bool = False
     resync_percent: int | None = None
+    is_peer_primary: bool = False
+    unsynced_blocks: int = 0
+    """How many blocks DRBD's bitmap marks as different from the peer's."""
+    verify_percent: int | None = None
+
+    @property
+    def is_in_sync(self) -> bool:
+        """Whether both copies are connected, and DRBD calls both up to date."""
+        return self.disk is DiskState.UP_TO_DATE and self.peer_disk is DiskState.UP_TO_DATE
 
     @property
     def has_data(self) -> bool:
@@ -68,6 +80,9 @@ class LocalCopy(NamedTuple):
     token: str = ""
     saved: VolumeRecord | None = None
     """The last record that this node has seen with its copy in it."""
+    is_proven: bool = True
+    counter: int | None = None
+    """A value that the counter in the copy has reached. It is exact for an unproven copy."""
 
 
 class NodeView(NamedTuple):
@@ -135,8 +150,18 @@ class PromotionObstacle(Enum):
     COPY_MISSING = auto()
     STALE = auto()
     DISK_UNUSABLE = auto()
+    ROLLED_BACK = auto()
+    PEER_UNKNOWN = auto()
+    PEER_IS_BETTER = auto()
     NOT_SOURCE = auto()
     """A directory has yet to be moved in, on another node."""
+
+
+_DOUBTS: Final = {
+    CopyDoubt.ROLLED_BACK: PromotionObstacle.ROLLED_BACK,
+    CopyDoubt.PEER_UNKNOWN: PromotionObstacle.PEER_UNKNOWN,
+    CopyDoubt.PEER_IS_BETTER: PromotionObstacle.PEER_IS_BETTER,
+}
 
 
 class CopyAction(Enum):
@@ -145,7 +170,7 @@ class CopyAction(Enum):
     NONE = auto()
     ATTACH = auto()
     CREATE = auto()
-    """Create a new, empty copy in place of whatever it has."""
+    """Build a new copy in place of whatever it has. Only the blocks that differ are sent."""
     SET_ASIDE = auto()
     """The same, but what it has may include writes that no other copy has."""
 
@@ -204,7 +229,7 @@ def promotion_score(view: NodeView) -> int | None:
     if plan is PromotionPlan.ACCEPT_LOSS:
         return _LAST_RESORT_SCORE
 
-    # After a crash, DRBD copies from the last primary, so the other copy is unusable for a while.
+    # After a restart of the cluster, the service returns to the node that it ran on.
     record = view.known_record
     return _SCORE + (record is not None and record.primary == view.node)
 
@@ -268,11 +293,40 @@ def _find_obstacle(view: NodeView) -> PromotionObstacle | None:
         return PromotionObstacle.UNCONFIRMED
     if not view.mirror.has_data and not needs_force(record, view.mirror):
         return PromotionObstacle.DISK_UNUSABLE
+    if doubt := _find_doubt(view, record):
+        return _DOUBTS[doubt]
 
-    has_new_directories = not set(view.settings.directories) <= set(record.directories)
-    if has_new_directories and view.node != view.settings.source:
+    if _has_new_directories(view, record) and view.node != view.settings.source:
         return PromotionObstacle.NOT_SOURCE
     return None
+
+
+def _has_new_directories(view: NodeView, record: VolumeRecord) -> bool:
+    return not set(view.settings.directories) <= set(record.directories)
+
+
+def _find_doubt(view: NodeView, record: VolumeRecord) -> CopyDoubt | None:
+    if view.local.is_proven or view.mirror.is_primary:
+        return None
+
+    peer = view.reports.get(record.peer_of(view.node))
+    source = view.settings.source if _has_new_directories(view, record) else ""
+    return proof.find_doubt(record, view.node, view.local.counter or 0, peer, source=source)
+
+
+def is_damaged(view: NodeView) -> bool:
+    """Return whether the node's copy is known to be no alternative to its peer's."""
+    record = view.known_record
+    if record is not None and _find_doubt(view, record) is CopyDoubt.ROLLED_BACK:
+        return True
+    return view.mirror.disk in (DiskState.INCONSISTENT, DiskState.OUTDATED)
+
+
+def is_peer_unproven(view: NodeView) -> bool:
+    """Return whether the other copy's node needs to know this copy's counter."""
+    record = view.known_record
+    peer = view.reports.get(record.peer_of(view.node)) if record else None
+    return peer is not None and not peer.is_proven
 
 
 def _may_accept_loss(view: NodeView) -> bool:
@@ -298,13 +352,24 @@ def with_loss_accepted(view: NodeView) -> VolumeRecord:
     """Return the record in which the node's stale copy is the only one."""
     record = view.known_record or view.local.saved
     assert record is not None, "only a node with a copy can accept a loss"
+
+    other_tokens = {copy.token for copy in record.copies if copy.node != view.node}
     return record._replace(
         revision=_newest_revision(view) + 1,
         primary=view.node,
         copies=frozenset((VolumeCopy(view.node, view.local.token),)),
         current=frozenset((view.node,)),
         lost_since=0,
+        counter=0,
+        stale_since=0,
+        given_up=record.given_up | other_tokens,
     )
+
+
+def stamped(record: VolumeRecord, view: NodeView) -> VolumeRecord:
+    """Return *record* with what each new revision notes about the log and the volume's counter."""
+    counter = max(record.counter, view.local.counter or 0)
+    return record._replace(lineage=view.lineage, counter=counter)
 
 
 def _newest_revision(view: NodeView) -> int:
@@ -343,6 +408,8 @@ def without_peer(view: NodeView) -> VolumeRecord | None:
     # A primary whose disk has just caught up may not have recorded that yet.
     if view.node not in record.current and not has_claim(view):
         return None
+    if _find_doubt(view, record):
+        return None
 
     return record._replace(
         revision=record.revision + 1, primary=view.node, current=frozenset((view.node,))
@@ -360,10 +427,15 @@ def observed(view: NodeView, now_s: int) -> VolumeRecord | None:
     # A time in the future comes from a clock that has been set back since.
     lost_since = min(record.lost_since or now_s, now_s) if is_lost else 0
     current = _current_nodes(record, view.node, view.mirror)
+    stale_since = 0 if current == record.nodes else record.stale_since or lost_since
 
     revision = _newest_revision(view)
     updated = record._replace(
-        revision=revision, current=current, lost_since=lost_since, lineage=view.lineage
+        revision=revision,
+        current=current,
+        lost_since=lost_since,
+        stale_since=stale_since,
+        lineage=view.lineage,
     )
     return None if updated == record else updated._replace(revision=revision + 1)
 
@@ -392,6 +464,10 @@ def choose_standby(view: NodeView, members: Collection[str], now_s: int) -> str:
         if view.reports[node].wants_copy and not is_served:
             return node
 
+    # The bitmap of an unproven copy may not cover all that the standby lacks.
+    if peer in ready and not view.local.is_proven:
+        return peer
+
     # If the standby is healthy, the link is at fault, and another node would fare no better.
     is_overdue = 0 < record.lost_since <= now_s - view.settings.rebuild_after_s
     if peer in members and (peer in ready or not is_overdue):
@@ -410,6 +486,7 @@ def with_standby(view: NodeView, standby: VolumeCopy) -> VolumeRecord:
         copies=frozenset((VolumeCopy(view.node, record.token_of(view.node)), standby)),
         current=frozenset((view.node,)),
         lost_since=0,
+        stale_since=0,
     )
 
 
@@ -425,24 +502,53 @@ def with_directory(view: NodeView, directory: str) -> VolumeRecord | None:
 
 def plan_copy(view: NodeView) -> CopyAction:
     """Return what a node that is not the primary does about its copy."""
-    if view.holds_copy:
-        return CopyAction.ATTACH
+    record = view.record
+    is_trusted = view.holds_copy and view.local.is_proven
+    if record is None or is_trusted or not can_replace_copy(view):
+        return CopyAction.ATTACH if view.holds_copy else CopyAction.NONE
 
+    is_unique = may_be_unique(view.local, record)
+    if view.holds_copy:
+        # A snapshot can be from a time when this was the only current copy. The record still lists
+        # it, so the other copy has got those writes since, unless a `force-new` came in between.
+        saved = view.local.saved
+        is_unique = is_unique and saved is not None and saved.lineage != record.lineage
+    return CopyAction.SET_ASIDE if is_unique else CopyAction.CREATE
+
+
+def can_replace_copy(view: NodeView) -> bool:
+    """Return whether the node may begin a new copy in place of what it has."""
     record = view.record
     if record is None or view.is_record_behind or view.node not in record.nodes:
-        return CopyAction.NONE
+        return False
 
     # An empty copy must never count as current, and an old one is better than none. So what the
     # node has is replaced only while a good copy is there to fill the new one.
     source = view.reports.get(record.peer_of(view.node))
     if view.node in record.current or source is None or not source.is_current:
-        return CopyAction.NONE
+        return False
 
-    return CopyAction.SET_ASIDE if may_be_unique(view.local, record) else CopyAction.CREATE
+    # An unproven source connects only to a copy with a new token, which it has yet to record.
+    return source.is_proven or not view.holds_copy
+
+
+def needed_bytes(view: NodeView) -> int:
+    """Return the size that a new copy must have."""
+    sizes = (report.capacity_bytes for report in view.reports.values() if report.is_current)
+    return min(sizes, default=0)
+
+
+def is_catching_up(view: NodeView) -> bool:
+    """Return whether the node's stale copy is connected to a current one, or is about to be."""
+    is_connecting = view.mirror.exists and not view.mirror.is_standalone
+    return is_connecting and can_replace_copy(view)
 
 
 def may_be_unique(local: LocalCopy, record: VolumeRecord) -> bool:
     """Return whether an old copy may have writes that the copies in *record* never got."""
+    if local.token in record.given_up:
+        return True
+
     saved = local.saved
     if saved is None:
         return False

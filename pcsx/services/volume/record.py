@@ -17,6 +17,8 @@ RECORD_SET: Final = "pcsx-volumes"
 """The id of the property set that holds the records."""
 COPY_REQUEST: Final = "copy"
 """The request that a node get the standby copy, as a new one."""
+VERIFY_REQUEST: Final = "verify"
+"""The request that the primary compare the copies now."""
 
 
 class VolumeCopy(NamedTuple):
@@ -35,6 +37,9 @@ class _RecordJson(TypedDict):
     directories: list[str]
     lost_since: int
     lineage: NotRequired[str]
+    counter: NotRequired[int]
+    stale_since: NotRequired[int]
+    given_up: NotRequired[list[str]]
 
 
 class VolumeRecord(NamedTuple):
@@ -54,6 +59,12 @@ class VolumeRecord(NamedTuple):
     """When the primary lost the standby's copy, in seconds since 1970, or 0."""
     lineage: str = ""
     """The id of the log to which it was committed. Releases up to 0.7 leave it out."""
+    counter: int = 0
+    """What the counter in the volume had reached when this was committed. See `proof.py`."""
+    stale_since: int = 0
+    """When the standby became stale, or 0. Unlike `lost_since`, it outlasts a promotion."""
+    given_up: frozenset[str] = frozenset()
+    """The tokens of the copies whose loss an administrator has accepted."""
 
     @property
     def nodes(self) -> frozenset[str]:
@@ -81,6 +92,12 @@ class VolumeRecord(NamedTuple):
         )
         if self.lineage:
             fields["lineage"] = self.lineage
+        if self.counter:
+            fields["counter"] = self.counter
+        if self.stale_since:
+            fields["stale_since"] = self.stale_since
+        if self.given_up:
+            fields["given_up"] = sorted(self.given_up)
         return _compact_json(fields)
 
 
@@ -91,6 +108,11 @@ class _ReportJson(TypedDict):
     is_ready: bool
     is_current: bool
     wants_copy: bool
+    is_proven: NotRequired[bool]
+    is_damaged: NotRequired[bool]
+    counter: NotRequired[int | None]
+    has_checksums: NotRequired[bool]
+    is_repairing: NotRequired[bool]
 
 
 class NodeReport(NamedTuple):
@@ -107,6 +129,16 @@ class NodeReport(NamedTuple):
     is_current: bool = False
     wants_copy: bool = False
     """Whether an administrator has requested a new copy for it."""
+    is_proven: bool = True
+    """See `proof.py`. Release 0.7 trusts its copy."""
+    is_damaged: bool = False
+    """Whether its copy is known to be incomplete, or to have been rolled back."""
+    counter: int | None = None
+    """The counter in its copy, while either copy is unproven."""
+    has_checksums: bool = False
+    """Whether it gives DRBD the algorithms for comparing blocks, which release 0.7 does not."""
+    is_repairing: bool = False
+    """Whether it has replaced blocks after a verification, and has yet to report them."""
 
     def text(self) -> str:
         """Return the value that is published."""
@@ -117,6 +149,11 @@ class NodeReport(NamedTuple):
             is_ready=self.is_ready,
             is_current=self.is_current,
             wants_copy=self.wants_copy,
+            is_proven=self.is_proven,
+            is_damaged=self.is_damaged,
+            counter=self.counter,
+            has_checksums=self.has_checksums,
+            is_repairing=self.is_repairing,
         )
         return _compact_json(fields)
 
@@ -152,6 +189,9 @@ def parse_record(text: str) -> VolumeRecord | None:
         directories=tuple(fields["directories"]),
         lost_since=fields["lost_since"],
         lineage=fields.get("lineage", ""),
+        counter=fields.get("counter", 0),
+        stale_since=fields.get("stale_since", 0),
+        given_up=frozenset(fields.get("given_up", ())),
     )
     has_tokens = all(copy.token.isalnum() for copy in record.copies)
     return record if has_tokens and record.current and record.current <= record.nodes else None
@@ -171,6 +211,11 @@ def parse_report(text: str) -> NodeReport | None:
         is_ready=fields["is_ready"],
         is_current=fields["is_current"],
         wants_copy=fields["wants_copy"],
+        is_proven=fields.get("is_proven", True),
+        is_damaged=fields.get("is_damaged", False),
+        counter=fields.get("counter"),
+        has_checksums=fields.get("has_checksums", False),
+        is_repairing=fields.get("is_repairing", False),
     )
 
 

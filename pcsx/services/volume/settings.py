@@ -23,6 +23,7 @@ PARAMETERS: Final = (
     "minor",
     "port",
     "rebuild_after",
+    "verify_every",
     "encryption",
 )
 SIZE_MIN: Final = 32 << 20
@@ -30,6 +31,7 @@ SIZE_MAX: Final = 8 << 40
 REBUILD_AFTER: Final = "10min"
 BYTES_PER_INODE: Final = 16 << 10
 """A volume has room for one file or directory in this much space, however small they are."""
+VERIFY_EVERY: Final = "7d"
 
 _NAME: Final = r"[A-Za-z0-9][A-Za-z0-9_.-]{0,99}"
 _MINOR_MAX: Final = (1 << 20) - 1
@@ -53,6 +55,8 @@ class VolumeSettings(NamedTuple):
     minor: int
     port: int
     rebuild_after_s: float
+    verify_every_s: float
+    """The time between two verifications, or 0 if they run only on request."""
     is_encrypted: bool
 
     @classmethod
@@ -70,10 +74,6 @@ class VolumeSettings(NamedTuple):
         if device and not (re.fullmatch(r"/dev/[\w/.:+@=-]+", device) and _is_plain_path(device)):
             raise ValueError("device must be a path below /dev")
 
-        rebuild_after_ms = parse_duration_ms(params.get("rebuild_after") or REBUILD_AFTER)
-        if rebuild_after_ms is None:
-            raise ValueError(f"rebuild_after must be a duration, such as {REBUILD_AFTER}")
-
         encryption = params.get("encryption") or "ipsec"
         if encryption not in ("ipsec", "none"):
             raise ValueError("encryption must be ipsec or none")
@@ -88,7 +88,8 @@ class VolumeSettings(NamedTuple):
             device=device,
             minor=_parse_number(params, "minor", 0, _MINOR_MAX),
             port=_parse_number(params, "port", 1, _PORT_MAX),
-            rebuild_after_s=rebuild_after_ms / 1000,
+            rebuild_after_s=_parse_seconds(params, "rebuild_after", REBUILD_AFTER),
+            verify_every_s=_parse_seconds(params, "verify_every", VERIFY_EVERY),
             is_encrypted=encryption != "none",
         )
 
@@ -113,14 +114,17 @@ def mount_root(name: str) -> str:
     return f"{run_directory(name)}/root"
 
 
-def parse_size(text: str) -> int:
-    """Return the bytes in a size such as `500M` or `1.5GiB`, rounded up to a whole MiB."""
+def parse_size(text: str, *, added_to: int = 0) -> int:
+    """Return the bytes in a size such as `500M` or `1.5GiB`, rounded up to a whole MiB.
+
+    If it is *added_to* another size, return the sum, to which the limits then apply.
+    """
     match = re.fullmatch(r"([0-9]{1,9}(?:\.[0-9]{1,3})?) ?([MGT])(?:i?B)?", text.strip(), re.I)
     if match is None:
         raise ValueError("size must be a number with the unit M, G or T, such as 10G")
 
     mebibytes = float(match[1]) * 1024 ** "MGT".index(match[2].upper())
-    size = int(-(-mebibytes // 1)) << 20
+    size = added_to + (int(-(-mebibytes // 1)) << 20)
     if not SIZE_MIN <= size <= SIZE_MAX:
         raise ValueError(f"size must be between {SIZE_MIN >> 20}M and {SIZE_MAX >> 40}T")
     return size
@@ -129,6 +133,13 @@ def parse_size(text: str) -> int:
 def _is_plain_path(path: str) -> bool:
     is_absolute = re.match("/[^/]", path) is not None
     return is_absolute and path.isprintable() and normpath(path) == path
+
+
+def _parse_seconds(params: Mapping[str, str], name: str, default: str) -> float:
+    duration_ms = parse_duration_ms(params.get(name) or default)
+    if duration_ms is None:
+        raise ValueError(f"{name} must be a duration, such as {default}")
+    return duration_ms / 1000
 
 
 def _parse_number(params: Mapping[str, str], name: str, lowest: int, highest: int) -> int:

@@ -8,7 +8,6 @@ from pcsx.services.volume.decisions import (
     DiskState,
     LocalCopy,
     MirrorState,
-    NodeView,
     PromotionObstacle,
     PromotionPlan,
 )
@@ -20,45 +19,19 @@ from pcsx.services.volume.record import (
     parse_record,
     parse_report,
 )
-from pcsx.services.volume.settings import VolumeSettings
-
-SETTINGS = VolumeSettings.parse(
-    {
-        "name": "shop-1",
-        "directories": "/var/lib/shop",
-        "source": "n1",
-        "size": "1G",
-        "minor": "100",
-        "port": "7800",
-        "rebuild_after": "60s",
-    }
+from tests.services.volume.views_support import (
+    ALONE,
+    CONNECTED,
+    CURRENT,
+    DETACHED,
+    LONE_PRIMARY,
+    MIRRORED,
+    NODES,
+    PRIMARY,
+    READY,
+    SETTINGS,
+    view_of,
 )
-NODES = ("n1", "n2", "n3")
-TOKENS = {"n1": "aa", "n2": "bb"}
-MIRRORED = VolumeRecord(
-    origin="aa",
-    revision=5,
-    primary="n1",
-    copies=frozenset(VolumeCopy(*pair) for pair in TOKENS.items()),
-    current=frozenset(TOKENS),
-    directories=("/var/lib/shop",),
-)
-ALONE = MIRRORED._replace(revision=6, current=frozenset({"n1"}))
-
-DETACHED = MirrorState(exists=True, disk=DiskState.CONSISTENT)
-CONNECTED = MirrorState(
-    exists=True, disk=DiskState.UP_TO_DATE, peer_disk=DiskState.UP_TO_DATE, is_connected=True
-)
-PRIMARY = CONNECTED._replace(is_primary=True)
-LONE_PRIMARY = PRIMARY._replace(peer_disk=DiskState.MISSING, is_connected=False)
-
-READY = NodeReport(is_ready=True)
-CURRENT = NodeReport(token="aa", saved=ALONE, is_ready=True, is_current=True)
-
-
-def view_of(node, record, mirror=DETACHED, saved=MIRRORED, **changes):
-    local = LocalCopy(TOKENS[node], saved) if node in TOKENS else LocalCopy()
-    return NodeView(node, SETTINGS, record, local, mirror, {})._replace(**changes)
 
 
 def test_either_current_copy_can_be_promoted_and_the_last_primary_is_preferred():

@@ -7,9 +7,11 @@ import time
 import pytest
 
 from pcsx.errors import Failed
+from pcsx.services.volume import suitability
 from pcsx.services.volume.configured import find_volumes
 from pcsx.shell.services.databases.handover import AgentCaller
 from pcsx.shell.services.volume.commands import release
+from pcsx.shell.services.volume.commands import status as status_command
 from pcsx.shell.sources.live import LiveSource
 from tests.sim import volumes as model
 from tests.sim.configurations import POWER
@@ -25,8 +27,8 @@ INSPECTION = {
 @pytest.fixture
 def volumes(monkeypatch):
     """A volume with the primary n1, the standby n2 and the spare n3."""
-    for module in ("suitability", "commands.status", "commands.release"):
-        monkeypatch.setattr(f"pcsx.services.volume.{module}.inspect_node", lambda *_: INSPECTION)
+    for module in (suitability, status_command, release):
+        monkeypatch.setattr(module, "inspect_node", lambda *_: INSPECTION)
 
     cluster = Planning(1, 3, resources=POWER + model.RESOURCES, constraints=model.CONSTRAINTS)
     volumes = model.Volumes(cluster)
@@ -51,7 +53,7 @@ def test_status_and_metrics_show_the_copies(volumes, typed):
 
 
 def test_dry_runs_only_read(volumes, typed):
-    for line in ("grow shop 20G", "relocate shop n3", "release shop"):
+    for line in ("grow shop 20G", "relocate shop n3", "rebuild shop n2", "verify", "release shop"):
         typed.requests.clear()
         ran = typed(volumes.cluster, 1, f"volume {line} --dry-run")
 
@@ -59,9 +61,44 @@ def test_dry_runs_only_read(volumes, typed):
         assert typed.has_only_read, line
 
 
+def test_verify_reports_a_difference_until_the_copies_are_found_equal(volumes, typed):
+    cluster = volumes.cluster
+    assert "Not verified yet" in typed(cluster, 3, "volume status").out
+    volumes.files[2].backing.writes.remove(min(volumes.acknowledged))
+
+    ran = typed(cluster, 3, "volume verify shop --wait=120")
+    assert ran.status == 1 and "differed in 1 block; n2" in ran.err
+    assert "differed in 1 block" in typed(cluster, 3, "status --check").out
+
+    ran = typed(cluster, 3, "volume verify --wait=120")
+    assert ran.status == 0 and "are equal" in ran.out
+    assert "the copies were equal" in typed(cluster, 3, "volume status").out
+    assert "differed" not in typed(cluster, 3, "status --check").out
+
+    history = typed(cluster, 3, "history").out + typed(cluster, 3, "history --all").out
+    assert "pcsx volume verify" in history and "crm_attribute" not in history
+
+
+def test_rebuild_replaces_only_the_standbys_copy(volumes, typed):
+    cluster = volumes.cluster
+    assert "is in use" in typed(cluster, 3, "volume rebuild n1").err
+    assert "relocate shop-data n3" in typed(cluster, 3, "volume rebuild n3").err
+    volumes.files[2].backing.writes.clear()
+
+    assert typed(cluster, 3, "volume rebuild shop n2 --wait").status == 0
+    assert not volumes.shortfall()
+
+    volumes.drbd.is_link_cut = True
+    cluster.run(15_000)
+    assert "two current copies" in typed(cluster, 3, "volume verify").err
+
+
 def test_grow_says_what_will_happen_and_never_shrinks(volumes, typed):
     refused = typed(volumes.cluster, 1, "volume grow shop 32M --force")
     assert refused.status and "cannot shrink" in refused.err
+
+    ran = typed(volumes.cluster, 1, "volume grow shop +8M --json")
+    assert json.loads(ran.out)["data"]["size_bytes"] == 1032 << 20
 
     ran = typed(volumes.cluster, 1, "volume grow shop 20G")
     assert "will grow to 20G" in ran.out + ran.err

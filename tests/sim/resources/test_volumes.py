@@ -9,24 +9,7 @@ from tests.sim import volumes as model
 from tests.sim.cluster import Cluster
 from tests.sim.configurations import POWER
 from tests.sim.judge import Violation
-
-MINUTE_MS = 60_000
-
-
-def mirrored(seed=1):
-    """Return a cluster of three, and its volume with the primary n1 and the standby n2."""
-    cluster = Cluster(seed, 3, resources=POWER + model.RESOURCES, constraints=model.CONSTRAINTS)
-    volumes = model.Volumes(cluster)
-    cluster.boot()
-    await_healing(volumes)
-    assert (volumes.record().primary, volumes.record().current) == ("n1", {"n1", "n2"})
-    volumes.longest_pause_ms = 0
-    return cluster, volumes
-
-
-def await_healing(volumes):
-    cluster = volumes.cluster
-    cluster.until(lambda: cluster.at_rest() and not volumes.shortfall(), 2 * MINUTE_MS, 500)
+from tests.sim.resources.volume_support import MINUTE_MS, await_healing, mirrored
 
 
 def leave_only_the_stale_copy(cluster, volumes):
@@ -98,12 +81,12 @@ def test_a_stale_copy_waits_for_an_administrator_who_accepts_the_loss():
 def test_the_judge_notices_an_agent_that_ignores_the_record(monkeypatch):
     read_record = VolumeCluster.read_record
 
-    def call_all_current(self):
+    def call_stale_copy_current(self):
         record = read_record(self)
-        return record and record._replace(current=record.nodes)
+        return record and record._replace(current=frozenset({"n2"}), counter=0)
 
     cluster, volumes = mirrored()
-    monkeypatch.setattr(VolumeCluster, "read_record", call_all_current)
+    monkeypatch.setattr(VolumeCluster, "read_record", call_stale_copy_current)
 
     with pytest.raises(Violation, match="V1"):
         leave_only_the_stale_copy(cluster, volumes)

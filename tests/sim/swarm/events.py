@@ -147,6 +147,8 @@ FAULTS: Final = (
     _fault(volumes.cut_mirror_and_crash, _VOLUME, share=0.3),
     _fault(volumes.fail_copy, _VOLUME, share=0.2, needs_cleanup=True, excludes=_RENAMES),
     _fault(volumes.erase_copy, _VOLUME, share=0.2, excludes=_RENAMES),
+    _fault(volumes.roll_back_copy, _VOLUME, share=0.3, excludes=_RENAMES),
+    _fault(volumes.request_verification, _VOLUME, share=0.2),
     _fault(volumes.relocate_copy, _VOLUME, share=0.2),
     _fault(volumes.delete_record, _VOLUME, share=0.1),
 

@@ -26,7 +26,7 @@ from pcsx.services.ocf.kill import run_killable
 from pcsx.services.volume.decisions import DiskState
 from pcsx.services.volume.settings import PARAMETERS, VolumeSettings, is_volume_name
 
-from . import fence_peer, primary, promotion, secondary
+from . import fence_peer, primary, promotion, receipts, secondary
 from .instance import RunState, VolumeInstance, connect_to_cluster, take_down
 from .kill import kill_volume
 from .mirror import Mirror, check_version, load_module
@@ -93,8 +93,14 @@ def _stop() -> int:
         return OK
 
     promotion.demote(name)
+    had_disk = Mirror(name).observe().disk is not DiskState.MISSING
     take_down(name)
     RunState(name).set(_STARTED, "")
+
+    # Without a receipt, the copy is merely compared when it returns.
+    if had_disk:
+        attempt(lambda: receipts.issue_receipt(VolumeInstance(_read_settings())))
+
     with contextlib.suppress(ActionFailed):
         connect_to_cluster(name).withdraw()
     return OK
@@ -129,6 +135,9 @@ def _monitor() -> int:
     view = secondary.report(instance, [] if only_reports else secondary.tend(instance))
     if view.mirror.exists and view.mirror.disk is DiskState.MISSING:
         raise ActionFailed("this node's disk has failed")
+
+    if not only_reports:
+        secondary.follow_resync(instance, view)
     return OK
 
 

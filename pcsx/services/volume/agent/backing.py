@@ -10,6 +10,7 @@ from __future__ import annotations
 import contextlib
 import fcntl
 import glob
+import hashlib
 import json
 import os
 import stat
@@ -26,6 +27,8 @@ from pcsx.services.volume.settings import STORAGE_DIRECTORY, VolumeSettings, sto
 from pcsx.system.files import sync, write_atomically
 from pcsx.text.typed_json import decode
 
+from .blocks import read_superblock
+from .flushing import read_counter
 from .programs import run
 
 _MEBIBYTE: Final = 1 << 20
@@ -58,6 +61,8 @@ class Backing:
         self._identity = f"{self._directory}/copy"
         self._data = f"{self._directory}/data.img"
         self._metadata = f"{self._directory}/meta.img"
+        self._canary = f"{self._directory}/canary"
+        """An empty file that only a restore touches."""
 
     @property
     def file_system_id(self) -> str:
@@ -95,6 +100,36 @@ class Backing:
         disks = self.disks()
         return _device_size(disks.data) if disks and os.path.exists(disks.data) else 0
 
+    def fingerprint(self) -> str:
+        """Return a value that changes if the detached copy is used, or replaced by a backup."""
+        if self._device:
+            # DRBD's superblock says whether it was attached, and the counter until when.
+            marks = [
+                read_superblock(self._device, "internal").hex(),
+                str(read_counter(self._device)),
+            ]
+        else:
+            # No program can set a file's ctime, so it also exposes a backup of a single file.
+            sync(self._data, self._metadata)
+            files = (os.stat(self._data), os.stat(self._metadata))
+            marks = [f"{file.st_ino} {file.st_ctime_ns}" for file in files]
+
+        text = " ".join((self.read_copy().token, *marks))
+        return hashlib.sha256(text.encode()).hexdigest()[:32]
+
+    def identify_files(self) -> str:
+        """Return a value that changes if a backup replaces the files, but not if DRBD writes."""
+        if self._device:
+            return ""
+
+        # A restore either creates new images, or overwrites all files in place.
+        try:
+            marks = [os.stat(path).st_ino for path in (self._data, self._metadata)]
+            marks.append(os.stat(self._canary).st_ctime_ns)
+        except FileNotFoundError:
+            return "missing"
+        return " ".join(map(str, marks))
+
     def find_obstacle(self, needed_bytes: int, *, keeps_old: bool) -> str:
         """Return why a new copy cannot be created, or "". It must hold *needed_bytes*."""
         if self._device:
@@ -129,7 +164,10 @@ class Backing:
     # Changes
 
     def prepare(self, needed_bytes: int, *, keeps_old: bool) -> Disks:
-        """Replace what this node has with empty storage, which is no copy until `set_token`."""
+        """Turn what this node has into storage for a new copy, which exists after `set_token`.
+
+        Old data that need not be kept stays in place, so that DRBD sends only what differs.
+        """
         if obstacle := self.find_obstacle(needed_bytes, keeps_old=keeps_old):
             raise ActionFailed(obstacle)
 
@@ -142,9 +180,9 @@ class Backing:
             self._write_identity(_CopyJson(token="", device=self._device, saved=""))
 
         if not self._device:
-            remove(self._data)
+            old_bytes = os.stat(self._data).st_size if os.path.exists(self._data) else 0
             remove(self._metadata)
-            self._allocate(max(self._settings.size_bytes, needed_bytes))
+            self._allocate(max(self._settings.size_bytes, needed_bytes, old_bytes))
         sync(self._directory, STORAGE_DIRECTORY, os.path.dirname(STORAGE_DIRECTORY))
         return self.attach()
 
@@ -177,6 +215,10 @@ class Backing:
 
     def _write_identity(self, identity: _CopyJson) -> None:
         write_atomically(self._identity, json.dumps(identity))
+
+    def create_canary(self) -> None:
+        if not os.path.exists(self._canary):
+            write_atomically(self._canary, "")
 
     def attach(self) -> Disks:
         """Return the block devices of the copy, after setting up any that are missing."""

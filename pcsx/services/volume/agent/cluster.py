@@ -5,7 +5,8 @@ from __future__ import annotations
 import contextlib
 import re
 import signal
-from collections.abc import Iterator
+import time
+from collections.abc import Callable, Iterator
 from functools import cached_property
 from typing import Final
 
@@ -17,9 +18,12 @@ from pcsx.services.ocf.tools import (
     publish_attribute,
     publish_health,
     publish_score,
+    read_failure_timeout_ms,
     read_lineage,
     read_node_addresses,
+    wake_peers,
 )
+from pcsx.services.volume.integrity import IntegrityRecord, integrity_name, parse_integrity
 from pcsx.services.volume.record import (
     RECORD_SET,
     NodeReport,
@@ -32,6 +36,7 @@ from pcsx.services.volume.record import (
 
 _COMMIT_S: Final = 15
 """How long a write waits for a leader. It must not take a monitor past its timeout."""
+_RETRY_S: Final = 0.1
 
 
 class VolumeCluster:
@@ -41,6 +46,7 @@ class VolumeCluster:
         self._resource = resource
         self._node = node
         self._record = StoredRecord(RECORD_SET, record_name(volume))
+        self._integrity = StoredRecord(RECORD_SET, integrity_name(volume))
         self._report = report_name(volume)
         self._request = (f"--node={node}", f"--name={record_name(volume)}")
         self._last_read = ""
@@ -60,6 +66,33 @@ class VolumeCluster:
         if is_committed:
             self._last_read = record.text()
         return is_committed
+
+    def read_integrity(self) -> IntegrityRecord:
+        """Return this node's copy of the integrity record, which may be behind."""
+        return parse_integrity(self._integrity.read())
+
+    def revise_integrity(
+        self, revision: Callable[[IntegrityRecord], IntegrityRecord], limit_s: int = _COMMIT_S
+    ) -> IntegrityRecord:
+        """Commit the integrity record that *revision* derives, and return the one it replaced."""
+        deadline = time.monotonic() + limit_s
+        while time.monotonic() < deadline:
+            text = self._integrity.read()
+            old = parse_integrity(text)
+            new = revision(old)._replace(revision=old.revision + 1)
+            with _time_limit(limit_s):
+                if self._integrity.replace(text, new.text()):
+                    return old
+            time.sleep(_RETRY_S)
+        raise ActionFailed("the volume's integrity record keeps changing")
+
+    def has_quorum(self) -> bool:
+        return call_tool("crm_node", "--quorum") == "1"
+
+    @cached_property
+    def failure_timeout_ms(self) -> int:
+        """How long a node may be silent before the cluster regards it as failed."""
+        return read_failure_timeout_ms()
 
     @cached_property
     def addresses(self) -> dict[str, str]:
@@ -88,7 +121,12 @@ class VolumeCluster:
             call_tool("crm_attribute", *self._request, "--delete")
 
     def publish_report(self, report: NodeReport) -> None:
-        publish_attribute(self._report, report.text())
+        if publish_attribute(self._report, report.text()):
+            self.wake_peers()
+
+    def wake_peers(self) -> None:
+        """Have the other instances run their monitors now, because they have something to do."""
+        wake_peers()
 
     def publish_state(self, score: int | None, health: AgentHealth) -> None:
         """Set the promotion score, and the health that the status shows."""

@@ -20,7 +20,7 @@ from typing import Final, NamedTuple
 
 from pcsx.services.ocf.call import ActionFailed
 from pcsx.services.ocf.files import read, remove, write
-from pcsx.services.ocf.tools import call_tool, publish_attribute
+from pcsx.services.ocf.tools import call_tool, publish_attribute, wake_peers
 from pcsx.services.volume.settings import RUN_DIRECTORY
 from pcsx.system import agent_key
 
@@ -258,6 +258,7 @@ def _update_keys(link: MirrorLink, ends: LinkEnds, ipsec: Ipsec) -> MirrorLinkSt
     if offers.get(link.node) != plan.offer.text():
         with contextlib.suppress(ActionFailed):  # the next call tries again
             publish_attribute(_attribute(link.name), plan.offer.text())
+            wake_peers()
     return MirrorLinkState(has_keys=plan.is_agreed)
 
 

@@ -15,6 +15,7 @@ from pcsx.services.volume.record import VolumeRecord
 
 from .instance import VolumeInstance
 from .promotion import PEER_IS_STALE, PROMOTED
+from .verifying import UNBROKEN
 
 ACTION: Final = "fence-peer"
 PEER_IS_OUTDATED: Final = 4
@@ -40,6 +41,7 @@ def install_handler(instance: VolumeInstance) -> None:
     # A kill finds the handler by the last argument.
     words = (*variables, f"PCSX_NODE={instance.node}", *command, instance.mirror.resource)
     script = (
+        f"true >{instance.state.directory}/{UNBROKEN}\n"
         f"[ -e {instance.state.directory}/{PROMOTED} ] || exit {FAILED}\n"
         f"[ ! -e {instance.state.directory}/{PEER_IS_STALE} ] || exit {PEER_IS_OUTDATED}\n"
         f"exec /usr/bin/env {shlex.join(words)}\n"

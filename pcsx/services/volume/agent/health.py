@@ -15,6 +15,7 @@ from pcsx.common.health import (
 from pcsx.services.filesystem.probe import WriteProbe, WriteState
 from pcsx.services.volume import decisions
 from pcsx.services.volume.decisions import DiskState, NodeView, PromotionObstacle
+from pcsx.services.volume.integrity import IntegrityRecord
 
 from .mounts import Space
 
@@ -32,6 +33,7 @@ class PrimaryFacts(NamedTuple):
     space: Space | None
     has_split_brain: bool
     now_s: int
+    integrity: IntegrityRecord
 
 
 def explain_obstacle(obstacle: PromotionObstacle, view: NodeView) -> str:
@@ -39,6 +41,7 @@ def explain_obstacle(obstacle: PromotionObstacle, view: NodeView) -> str:
     source = view.settings.source
     record = view.known_record
     current = " and ".join(sorted(record.current)) if record else ""
+    peer = record.peer_of(view.node) if record else ""
     return {
         PromotionObstacle.NOT_CREATED: f"waiting for {source} to create the volume",
         PromotionObstacle.RECORD_LOST: "the volume's record is lost, so both copies are needed",
@@ -48,6 +51,11 @@ def explain_obstacle(obstacle: PromotionObstacle, view: NodeView) -> str:
         PromotionObstacle.COPY_MISSING: f"its copy does not exist; the data is on {current}",
         PromotionObstacle.STALE: f"its copy is stale; the latest data is on {current}",
         PromotionObstacle.DISK_UNUSABLE: "its copy is unusable until it has been resynchronized",
+        PromotionObstacle.ROLLED_BACK: "its copy has been replaced by an older one",
+        PromotionObstacle.PEER_UNKNOWN: (
+            f"its copy was not stopped cleanly, so it waits for {peer}, which may have later writes"
+        ),
+        PromotionObstacle.PEER_IS_BETTER: f"its copy is to be compared with the one on {peer}",
         PromotionObstacle.NOT_SOURCE: f"waiting for {source} to move a directory into the volume",
     }[obstacle]
 
@@ -87,13 +95,12 @@ def _describe_unusable(obstacle: PromotionObstacle, view: NodeView) -> AgentHeal
     is_catching_up = view.mirror.is_connected or view.mirror.disk is DiskState.INCONSISTENT
     if has_source and is_catching_up:
         return warning("standby, waiting for its copy to be synchronized")
-    if has_source or decisions.is_current(view):
+    if has_source or decisions.is_current(view) or obstacle is PromotionObstacle.PEER_IS_BETTER:
         return warning(text)
 
     if not view.holds_copy or view.mirror.disk in (DiskState.INCONSISTENT, DiskState.MISSING):
         return critical(text)
-    command = f"pcsx volume promote {view.settings.name} {view.node}"
-    return critical(text, f"if the other copy is gone for good, see: {command}")
+    return critical(text, "if the other copy is gone for good, see pcsx volume promote --help")
 
 
 def _is_only_source(view: NodeView) -> bool:
@@ -115,7 +122,11 @@ def describe_primary(
         text = "writes are suspended until the cluster has recorded that the standby is stale"
         health = critical(text).having(Condition.SUSPENDED)
     else:
-        health = _describe_mirror(view, facts).plus(_describe_space(view, facts), warning(*faults))
+        health = _describe_mirror(view, facts).plus(
+            _describe_space(view, facts),
+            warning(facts.integrity.describe_differences()),
+            warning(*faults),
+        )
 
     state = ReplicaState(
         serves=not (failure or is_full or view.mirror.is_suspended),
@@ -155,7 +166,7 @@ def _describe_mirror(view: NodeView, facts: PrimaryFacts) -> AgentHealth:
 def _explain_split_brain(node: str) -> str:
     return (
         f"both copies have changed, so DRBD does not connect them. To set the one on {node} aside "
-        f"and build a new one, run: pcsx volume relocate ID {node}"
+        f"and build a new one, run: pcsx volume rebuild ID {node}"
     )
 
 
@@ -187,4 +198,5 @@ def _volume_state(
         free_bytes=space.free_bytes // step * step if space else None,
         resync_percent=view.mirror.resync_percent,
         is_encrypted=view.settings.is_encrypted,
+        verify_percent=view.mirror.verify_percent,
     )

@@ -11,15 +11,20 @@ from typing import Final
 from pcsx.services.ocf.call import ActionFailed, get_parameter
 from pcsx.services.ocf.files import read, remove, write
 from pcsx.services.volume import decisions
-from pcsx.services.volume.decisions import DiskState, NodeView
+from pcsx.services.volume.decisions import DiskState, LocalCopy, NodeView
 from pcsx.services.volume.record import VolumeRecord
 from pcsx.services.volume.settings import VolumeSettings, mount_root, run_directory
 
 from . import encryption
 from .backing import Backing, detach_files
 from .cluster import VolumeCluster
-from .mirror import Mirror, MirrorConnection
+from .flushing import COUNTER
+from .mirror import LinkOptions, Mirror, MirrorConnection
 
+UNPROVEN: Final = "unproven"
+"""Set while this node's copy must not connect to the peer that it had. See `proof.py`."""
+ATTACHED_FILES: Final = "attached-files"
+"""Identifies the files of the copy as they were when it was attached."""
 _COMMIT_ATTEMPTS: Final = 20
 _POLL_S: Final = 0.1
 
@@ -79,7 +84,7 @@ class VolumeInstance:
             node=self.node,
             settings=self.settings,
             record=record,
-            local=self.backing.read_copy(),
+            local=self._read_copy(),
             mirror=self.mirror.observe(),
             reports=self.cluster.read_reports(),
             request=self.cluster.read_request(),
@@ -92,17 +97,24 @@ class VolumeInstance:
             return view
         return view._replace(mirror=view.mirror._replace(peer_disk=DiskState.MISSING))
 
+    def _read_copy(self) -> LocalCopy:
+        counter = self.state.get(COUNTER).strip()
+        return self.backing.read_copy()._replace(
+            is_proven=not self.state.get(UNPROVEN), counter=int(counter) if counter else None
+        )
+
     def revise(self, revision: Revision, view: NodeView | None = None) -> VolumeRecord | None:
         """Commit the record that *revision* derives, and return it, or None if there is none.
 
         *view* must be the result of the last call of `look`.
         """
         for _ in range(_COMMIT_ATTEMPTS):
-            record = revision(view or self.look())
+            view = view or self.look()
+            record = revision(view)
             if record is None:
                 return None
 
-            record = record._replace(lineage=self.cluster.lineage)
+            record = decisions.stamped(record, view)
             if self.cluster.replace_record(record):
                 # The record is safe in the log, so a full disk is no reason to hold back writes.
                 with contextlib.suppress(OSError):
@@ -133,24 +145,36 @@ class VolumeInstance:
 
     def bring_up(self) -> None:
         """Attach this node's copy to DRBD, without a peer."""
-        self.mirror.configure(self.settings, self.backing.attach(), None)
+        self.backing.create_canary()
+        self.state.set(ATTACHED_FILES, self.backing.identify_files())
+
+        self.mirror.configure(self.settings, self.backing.attach())
         self.mirror.bring_up(self.settings.minor)
 
     def create_copy(self, token: str, needed_bytes: int, *, keeps_old: bool) -> None:
-        """Replace what this node has with a new, empty copy."""
+        """Replace what this node has with a new copy, which DRBD regards as empty."""
+        # A copy that was detached in vain would lose its proof, and with it what is to be kept.
+        if obstacle := self.backing.find_obstacle(needed_bytes, keeps_old=keeps_old):
+            raise ActionFailed(obstacle)
+
         take_down(self.settings.name)
         disks = self.backing.prepare(needed_bytes, keeps_old=keeps_old)
-        self.mirror.configure(self.settings, disks, None)
+        self.mirror.configure(self.settings, disks)
         self.mirror.create_metadata()
         self.backing.set_token(token)
+        self.state.set(COUNTER, "")
+        self.state.set(UNPROVEN, "")
 
     def keep_connected(self, view: NodeView) -> None:
         """Have DRBD connect to the peer in the record, and to no other."""
         connection = self.connection(view)
-        if not self._protect(connection):
+        options = self._choose_options(view, connection)
+
+        # DRBD would trust the bitmaps, and call both copies equal after copying a few blocks.
+        if not self._protect(connection) or not view.local.is_proven:
             connection = None
         if disks := self.backing.disks():
-            self.mirror.configure(self.settings, disks, connection)
+            self.mirror.configure(self.settings, disks, connection, options)
 
         is_standalone = view.mirror.is_standalone
         if not self.mirror.is_set_up_for(connection):
@@ -159,8 +183,17 @@ class VolumeInstance:
         elif view.mirror.is_connected:
             self.mirror.forget_split_brain()
 
-        if connection is not None and is_standalone:
-            self.mirror.connect(connection)
+        if connection is None:
+            return
+        if is_standalone:
+            self.mirror.connect(connection, options)
+        elif view.mirror.is_in_sync or not view.mirror.is_connected:  # a resync forbids changes
+            self.mirror.adjust(options)
+
+    def _choose_options(self, view: NodeView, connection: MirrorConnection | None) -> LinkOptions:
+        peer = view.reports.get(connection.peer) if connection else None
+        has_checksums = peer is None or peer.has_checksums
+        return LinkOptions(self.cluster.failure_timeout_ms, has_checksums)
 
     def _protect(self, connection: MirrorConnection | None) -> bool:
         """Keep the link encrypted if that is wanted, and return whether DRBD may use it."""
@@ -194,8 +227,7 @@ class VolumeInstance:
             if not is_expected or view.mirror.is_connected or time.monotonic() > deadline:
                 return view
 
-            # After a crash, the connection itself makes the peer stale until its resync is done.
-            if self.mirror.has_unsent_blocks():
+            if not view.local.is_proven:
                 return view
 
             self.keep_connected(view)

@@ -6,6 +6,7 @@ activity log covers the blocks that may differ from the peer's. The record is no
 
 from __future__ import annotations
 
+import contextlib
 import signal
 import time
 from collections.abc import Callable
@@ -14,7 +15,7 @@ from pcsx.services.ocf.call import ActionFailed
 from pcsx.services.ocf.kill import KILL_S, POLL_S
 
 from . import mounts
-from .instance import RunState
+from .instance import UNPROVEN, RunState
 from .mirror import Mirror
 from .promotion import PROMOTED
 
@@ -23,6 +24,10 @@ def kill_volume(name: str) -> None:
     """Return once nothing can write to this node's copy of *name*. It may still be mounted."""
     # A fence-peer handler must not record that the peer is stale, since no write will follow.
     RunState(name).set(PROMOTED, "")
+
+    # A machine that resumes from a snapshot with its memory also finds that its lease has ended.
+    with contextlib.suppress(OSError):  # /run may be full, and the kill must go on
+        RunState(name).set(UNPROVEN)
 
     # One that succeeded after the detach would crash the kernel, which then has no metadata.
     mirror = Mirror(name)

@@ -55,6 +55,11 @@ them on the promoted node. To configure it, run `pcsx recipe app` with data=.</l
 <shortdesc lang="en">Time until a rebuild</shortdesc>
 <content type="string" default="10min"/>
 </parameter>
+<parameter name="verify_every" reloadable="1">
+<longdesc lang="en">The time between two comparisons of the copies, or 0 to compare them only on request.</longdesc>
+<shortdesc lang="en">Time between verifications</shortdesc>
+<content type="string" default="7d"/>
+</parameter>
 <parameter name="encryption">
 <longdesc lang="en">ipsec, or none to send the data in clear text.</longdesc>
 <shortdesc lang="en">Encryption</shortdesc>

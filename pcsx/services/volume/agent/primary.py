@@ -9,12 +9,12 @@ from pcsx.services.filesystem.probe import WriteProbe, probe_writes
 from pcsx.services.ocf.call import FAILED_PROMOTED, ActionFailed
 from pcsx.services.volume import decisions
 from pcsx.services.volume.decisions import DiskState, NodeView
-from pcsx.services.volume.record import VolumeCopy, VolumeRecord
+from pcsx.services.volume.record import VERIFY_REQUEST, VolumeCopy, VolumeRecord
 
-from . import mounts
-from .flushing import keep_flushing
+from . import mounts, repair, verifying
+from .flushing import keep_flushing, read_flush_error
 from .health import PrimaryFacts, describe_primary
-from .instance import VolumeInstance
+from .instance import UNPROVEN, VolumeInstance
 from .promotion import create_token
 from .upkeep import attempt, publish_report
 
@@ -31,22 +31,33 @@ def tend(instance: VolumeInstance) -> list[str]:
         report(instance, [])
         return attempt(lambda: _resume_writes(instance))
 
-    faults = attempt(lambda: _keep_flushing(instance))
+    faults = attempt(lambda: _keep_flushing(instance, view))
     faults += attempt(lambda: instance.keep_connected(view))
     faults += instance.link_faults
     faults += attempt(lambda: _keep_record(instance, view))
     faults += attempt(lambda: instance.save_record(view))
     faults += attempt(instance.backing.reserve_space)
     faults += attempt(lambda: _grow(instance, view))
+    faults += attempt(lambda: repair.conclude(instance, view))
+    faults += attempt(lambda: verifying.tend(instance))
 
-    if view.request:
+    if view.request not in ("", VERIFY_REQUEST):
         faults += attempt(instance.cluster.clear_request)
     return faults
 
 
-def _keep_flushing(instance: VolumeInstance) -> None:
-    path = instance.root + instance.settings.directories[0]
-    keep_flushing(path, lock_file=f"{instance.state.directory}/flusher")
+def _keep_flushing(instance: VolumeInstance, view: NodeView) -> None:
+    # A counter that was created beside the volume would keep the process running for ever.
+    if instance.root not in mounts.mount_points(instance.device):
+        return
+
+    # A counter below the record's would make both copies look rolled back after a crash.
+    first_count = view.record.counter if view.record else 0
+    directory = instance.settings.directories[0]
+    keep_flushing(instance.root, directory, instance.state.directory, first_count)
+
+    if error := read_flush_error(instance.state.directory):
+        raise ActionFailed(f"flushing the volume has failed, so writes may be lost ({error})")
 
 
 def _resume_writes(instance: VolumeInstance) -> None:
@@ -69,8 +80,14 @@ def _keep_record(instance: VolumeInstance, view: NodeView) -> None:
             return decisions.with_standby(view, VolumeCopy(standby, create_token()))
         return decisions.restored(view) or decisions.observed(view, now_s)
 
-    if instance.revise(revision, view):
-        instance.keep_connected(instance.look())
+    record = instance.revise(revision, view)
+    if record is None:
+        return
+
+    # DRBD fills a copy with a new token in full, whatever this copy's bitmap says.
+    if view.record is not None and record.copies != view.record.copies:
+        instance.state.set(UNPROVEN, "")
+    instance.keep_connected(instance.look())
 
 
 def _grow(instance: VolumeInstance, view: NodeView) -> None:
@@ -82,10 +99,18 @@ def _grow(instance: VolumeInstance, view: NodeView) -> None:
             return
         capacity = min(capacity, standby.capacity_bytes)
 
-    if view.mirror.disk is DiskState.UP_TO_DATE and instance.state.get(_GROWN_TO) != str(capacity):
-        instance.mirror.grow()
-        mounts.grow_file_system(instance.device)
-        instance.state.set(_GROWN_TO, str(capacity))
+    if view.mirror.disk is not DiskState.UP_TO_DATE or instance.state.get(_GROWN_TO) == str(
+        capacity
+    ):
+        return
+
+    # DRBD cannot grow during a verification, which may go on for a day.
+    verifying.interrupt(instance)
+
+    # The new part of two devices can differ, and the next verification would report that.
+    instance.mirror.grow(is_zeroed=not instance.settings.device)
+    mounts.grow_file_system(instance.device)
+    instance.state.set(_GROWN_TO, str(capacity))
 
 
 def report(instance: VolumeInstance, faults: list[str], *, probes: bool = True) -> None:
@@ -103,6 +128,7 @@ def report(instance: VolumeInstance, faults: list[str], *, probes: bool = True) 
         space=mounts.measure(instance.root) if is_accessible else None,
         has_split_brain=instance.mirror.has_split_brain(),
         now_s=int(time.time()),
+        integrity=instance.cluster.read_integrity(),
     )
     failure = _find_failure(view, unmounted, probe)
 

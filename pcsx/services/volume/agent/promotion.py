@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import signal
 import time
@@ -11,13 +12,16 @@ from typing import Final
 from pcsx.services.ocf.call import ActionFailed
 from pcsx.services.volume import decisions
 from pcsx.services.volume.decisions import NodeView, PromotionObstacle, PromotionPlan
+from pcsx.services.volume.integrity import IntegrityRecord
 from pcsx.services.volume.record import VolumeRecord
 
-from . import mounts
+from . import mounts, receipts
 from .directories import bind, move_in, seal
+from .flushing import FLUSH_ERROR
 from .health import explain_obstacle
 from .instance import RunState, VolumeInstance
 from .mirror import Mirror
+from .verifying import forget_pass
 
 PROMOTED: Final = "promoted"
 """Set from the beginning of a promotion until the end of the demotion."""
@@ -30,12 +34,16 @@ _POLL_S: Final = 0.2
 
 def promote(instance: VolumeInstance) -> None:
     """Make this node the primary, or raise `ActionFailed`."""
+    receipts.check_attached_files(instance)
     view = instance.await_peer(_CONNECT_S)
     plan = decisions.plan_promotion(view)
     if isinstance(plan, PromotionObstacle):
         raise ActionFailed(explain_obstacle(plan, view))
 
     instance.state.set(PROMOTED)
+    instance.state.set(FLUSH_ERROR, "")
+    forget_pass(instance)
+
     if plan is PromotionPlan.CREATE:
         _create(instance)
     else:
@@ -56,13 +64,15 @@ def promote(instance: VolumeInstance) -> None:
 
 
 def _promote_mirror(instance: VolumeInstance, view: NodeView) -> None:
-    if view.mirror.is_connected:
+    connection = instance.connection(view)
+    is_peer_running = connection is not None and connection.peer in view.reports
+    if view.mirror.is_connected and is_peer_running:
         instance.mirror.promote()
         return
 
-    # A handshake during the promotion would make it fail. The next monitor connects again.
-    connection = instance.connection(view)
-    if connection is not None and connection.peer in view.reports:
+    # DRBD notices a dead peer later than the cluster, and a handshake with a running one would make
+    # the promotion fail. The next monitor connects again.
+    if view.mirror.is_connected or is_peer_running:
         instance.mirror.disconnect()
         view = instance.look()
 
@@ -100,6 +110,12 @@ def _create(instance: VolumeInstance) -> None:
 
     # Without this, a cluster that has lost the record would take the copy for an unfinished one.
     instance.backing.save(record)
+
+    # If this fails, the new volume is merely verified once.
+    with contextlib.suppress(ActionFailed):
+        instance.cluster.revise_integrity(
+            lambda _: IntegrityRecord(interval_began_at=int(time.time()))
+        )
 
 
 def _accept_loss(instance: VolumeInstance, view: NodeView) -> NodeView:

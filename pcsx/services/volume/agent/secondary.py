@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+import time
 from typing import Final
 
 from pcsx.services.ocf.call import ActionFailed
-from pcsx.services.volume import decisions
+from pcsx.services.volume import decisions, verification
 from pcsx.services.volume.decisions import CopyAction, DiskState, NodeView
 from pcsx.services.volume.record import COPY_REQUEST, loss_request
 
+from . import receipts, repair
 from .directories import seal
 from .encryption import check_kernel
 from .health import describe_secondary
@@ -16,10 +18,13 @@ from .instance import VolumeInstance, take_down
 from .upkeep import attempt, publish_report
 
 _CAN_ENCRYPT: Final = "can-encrypt"
+_CATCH_UP_S: Final = 5
+_POLL_S: Final = 0.1
 
 
 def tend(instance: VolumeInstance) -> list[str]:
     """Bring this node in line with the record, and return what has failed."""
+    receipts.check_attached_files(instance)
     view = instance.look()
     faults = attempt(lambda: _tend_copy(instance, view))
     faults += instance.link_faults
@@ -28,10 +33,15 @@ def tend(instance: VolumeInstance) -> list[str]:
 
     if view.holds_copy:
         faults += attempt(instance.backing.reserve_space)
+        faults += attempt(lambda: repair.conclude(instance, view))
     return faults
 
 
 def _tend_copy(instance: VolumeInstance, view: NodeView) -> None:
+    if view.holds_copy and not view.mirror.exists:
+        receipts.examine_copy(instance)
+        view = instance.look()
+
     action = decisions.plan_copy(view)
     if action is CopyAction.NONE:
         if view.mirror.exists:
@@ -44,7 +54,8 @@ def _tend_copy(instance: VolumeInstance, view: NodeView) -> None:
             instance.cluster.clear_request()
 
         keeps_old = action is CopyAction.SET_ASIDE
-        instance.create_copy(view.record.token_of(view.node), _needed(view), keeps_old=keeps_old)
+        token = view.record.token_of(view.node)
+        instance.create_copy(token, decisions.needed_bytes(view), keeps_old=keeps_old)
         view = instance.look()
 
     instance.save_record(view)
@@ -52,13 +63,30 @@ def _tend_copy(instance: VolumeInstance, view: NodeView) -> None:
         # DRBD refuses a peer whose disk is too small. The caller reports it if this fails.
         attempt(instance.backing.reserve_space)
         instance.bring_up()
+        view = instance.look()
+
+    if decisions.is_peer_unproven(view) and view.local.is_proven:
+        receipts.note_counter(instance)
+
+    # The connection would overwrite the blocks, so an error here must prevent it.
+    if verification.has_differences(view):
+        repair.keep_differing_blocks(instance)
+        view = instance.look()
+
     instance.keep_connected(view)
+    if view.mirror.resync_percent is not None:
+        instance.mirror.lift_rate_limit()
 
 
-def _needed(view: NodeView) -> int:
-    """Return the size that a new copy must have."""
-    sizes = (report.capacity_bytes for report in view.reports.values() if report.is_current)
-    return min(sizes, default=0)
+def follow_resync(instance: VolumeInstance, view: NodeView) -> None:
+    """Wait a little for this copy to catch up, and have the primary record that at once."""
+    if decisions.is_catching_up(view):
+        deadline = time.monotonic() + _CATCH_UP_S
+        while not instance.mirror.observe().is_in_sync and time.monotonic() < deadline:
+            time.sleep(_POLL_S)
+
+        if instance.mirror.observe().is_in_sync:
+            instance.cluster.wake_peers()
 
 
 def _seal_directories(instance: VolumeInstance, view: NodeView) -> None:
@@ -92,7 +120,8 @@ def report(instance: VolumeInstance, faults: list[str]) -> NodeView:
 
 def _check_room(instance: VolumeInstance, view: NodeView) -> None:
     keeps_old = view.record is not None and decisions.may_be_unique(view.local, view.record)
-    if obstacle := instance.backing.find_obstacle(_needed(view), keeps_old=keeps_old):
+    needed_bytes = decisions.needed_bytes(view)
+    if obstacle := instance.backing.find_obstacle(needed_bytes, keeps_old=keeps_old):
         raise ActionFailed(obstacle)
 
 

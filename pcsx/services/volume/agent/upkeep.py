@@ -10,6 +10,7 @@ from pcsx.services.volume.decisions import NodeView
 from pcsx.services.volume.record import COPY_REQUEST, NodeReport
 
 from .instance import VolumeInstance
+from .replaced_blocks import ReplacedBlocks
 
 
 def attempt(step: Callable[[], object]) -> list[str]:
@@ -27,6 +28,10 @@ def attempt(step: Callable[[], object]) -> list[str]:
 
 def publish_report(instance: VolumeInstance, view: NodeView, *, is_ready: bool) -> None:
     """Tell the other nodes about this node's copy."""
+    # The counter changes every second, and each new report wakes the other nodes.
+    is_in_doubt = not view.local.is_proven or decisions.is_peer_unproven(view)
+    shows_counter = is_in_doubt and not view.mirror.is_primary
+
     report = NodeReport(
         token=view.local.token,
         saved=view.local.saved,
@@ -34,5 +39,10 @@ def publish_report(instance: VolumeInstance, view: NodeView, *, is_ready: bool) 
         is_ready=is_ready,
         is_current=decisions.is_current(view),
         wants_copy=view.request == COPY_REQUEST,
+        is_proven=view.local.is_proven,
+        is_damaged=decisions.is_damaged(view),
+        counter=view.local.counter if shows_counter else None,
+        has_checksums=True,
+        is_repairing=ReplacedBlocks(view.settings.name).is_pending(),
     )
     instance.cluster.publish_report(report)

@@ -1,5 +1,6 @@
 """A copy's files are identified, and what may be someone's data is never overwritten."""
 
+import shutil
 import stat
 from pathlib import Path
 from types import SimpleNamespace
@@ -11,6 +12,7 @@ from pcsx.services.volume import decisions
 from pcsx.services.volume.agent import backing as module
 from pcsx.services.volume.agent.backing import Backing
 from pcsx.services.volume.settings import SIZE_MAX, VolumeSettings
+from tests.waiting import until
 
 PARAMS = {"name": "shop-1", "directories": "/srv/shop", "size": "32M", "minor": "1", "port": "7"}
 RECORD = decisions.created("n1", "aa")
@@ -69,8 +71,56 @@ def test_an_old_copy_is_kept_on_request(storage, keeps_old):
 
     backing.prepare(0, keeps_old=keeps_old)
 
-    assert len(images_with_orders(storage)) == keeps_old
-    assert backing.read_copy() == ("", None)
+    # Data that need not be kept stays in place, so that DRBD sends only the blocks that differ.
+    (image,) = images_with_orders(storage)
+    assert (".old-" in image.parent.name) == keeps_old
+    assert backing.read_copy() == decisions.LocalCopy()
+
+
+def test_a_new_copy_has_none_of_the_old_metadata(storage):
+    backing = create_copy(storage)
+    (storage / "shop-1/meta.img").write_bytes(b"generation")
+
+    backing.prepare(0, keeps_old=False)
+
+    assert not any((storage / "shop-1/meta.img").read_bytes())
+
+
+@pytest.mark.parametrize("name", ["data.img", "meta.img"])
+def test_fingerprint_changes_if_a_file_is_overwritten_with_its_own_backup(storage, name):
+    backing = create_copy(storage)
+    file = storage / "shop-1" / name
+    shutil.copy2(file, storage / "backup")
+    before = backing.fingerprint()
+    assert backing.fingerprint() == before
+
+    def is_restore_noticed() -> bool:
+        shutil.copy2(storage / "backup", file)  # this keeps the inode and restores the mtime
+        return backing.fingerprint() != before
+
+    until(is_restore_noticed, 10, "the clock has ticked", 0.01)
+
+
+def test_files_keep_their_identity_when_written_but_not_when_restored(storage):
+    backing = create_copy(storage)
+    backing.create_canary()
+    shutil.copytree(storage / "shop-1", storage / "backup")
+    attached = backing.identify_files()
+
+    backing.save(RECORD._replace(revision=9))
+    (storage / "shop-1/data.img").write_bytes(b"later")
+    backing.create_canary()
+    assert backing.identify_files() == attached
+
+    def is_restore_noticed() -> bool:
+        shutil.copytree(storage / "backup", storage / "shop-1", dirs_exist_ok=True)
+        return backing.identify_files() != attached
+
+    until(is_restore_noticed, 10, "the clock has ticked", 0.01)
+
+    attached = backing.identify_files()
+    (storage / "backup/data.img").replace(storage / "shop-1/data.img")
+    assert backing.identify_files() != attached
 
 
 def test_an_image_that_cannot_be_identified_is_kept(storage):

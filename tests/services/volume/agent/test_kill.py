@@ -8,6 +8,7 @@ import pytest
 
 from pcsx.services.ocf.call import FAILED, ActionFailed
 from pcsx.services.volume.agent import fence_peer, kill
+from pcsx.services.volume.agent.instance import UNPROVEN
 from pcsx.services.volume.agent.promotion import PROMOTED
 from pcsx.services.volume.decisions import MirrorState
 
@@ -77,7 +78,7 @@ class Drbd:
 @pytest.fixture
 def drbd(monkeypatch) -> Drbd:
     drbd = Drbd()
-    state = SimpleNamespace(set=drbd.state.__setitem__)
+    state = SimpleNamespace(set=lambda key, value="yes": drbd.state.update({key: value}))
     monkeypatch.setattr(kill, "Mirror", lambda _: drbd)
     monkeypatch.setattr(kill, "RunState", lambda _: state)
     monkeypatch.setattr(kill.mounts, "end_users", drbd.end_users)
@@ -88,6 +89,12 @@ def test_primary_loses_its_disk_and_releases_its_blocked_users(drbd: Drbd):
     kill.kill_volume("shop")
     assert drbd.harm == set()
     assert not drbd.has_disk and not drbd.is_suspended
+
+
+def test_killed_copy_is_no_longer_proven(drbd):
+    kill.kill_volume("shop")
+
+    assert drbd.state[UNPROVEN]
 
 
 def test_standby_is_only_disconnected(drbd: Drbd):

@@ -20,6 +20,9 @@ srcversion: 059B1B470318F053F5077D5
     ns:0 nr:0 dw:0 dr:0 al:0 bm:0 lo:0 pe:0 ua:0 ap:0 ep:1 wo:f oos:0
 103: cs:NetworkFailure ro:Primary/Secondary ds:UpToDate/UpToDate C s-----
     ns:0 nr:0 dw:0 dr:0 al:0 bm:0 lo:0 pe:0 ua:0 ap:0 ep:1 wo:f oos:0
+104: cs:VerifyT ro:Secondary/Primary ds:UpToDate/UpToDate C r-----
+    ns:0 nr:0 dw:0 dr:0 al:0 bm:0 lo:0 pe:0 ua:0 ap:0 ep:1 wo:f oos:8
+\t[>....................] verified:  7.1% (121000/131072)K
 """
 
 
@@ -72,11 +75,28 @@ def test_a_resource_that_the_agent_has_not_created_is_neither_seen_nor_stopped(
     assert not resource.observe().exists
 
 
-@pytest.mark.parametrize(("minor", "options"), [(0, ["--assume-clean"]), (102, [])])
-def test_a_resync_of_new_space_is_skipped_only_with_a_peer(monkeypatch, minor, options):
+def test_a_verification_that_has_marked_blocks():
+    state = state_of(104)
+
+    assert (state.verify_percent, state.unsynced_blocks) == (7, 2)
+    assert state.is_in_sync and state.is_peer_primary
+
+
+@pytest.mark.parametrize(("timeout_ms", "stall_s"), [(600, 2), (3000, 3), (8500, 9), (90_000, 30)])
+def test_peer_may_stall_for_the_failure_timeout_within_drbds_limits(timeout_ms, stall_s):
+    assert mirror.LinkOptions(timeout_ms).stall_s == stall_s
+
+
+@pytest.mark.parametrize(
+    ("minor", "is_zeroed", "options"),
+    [(0, True, ["--assume-clean"]), (0, False, []), (102, True, [])],
+)
+def test_a_resync_is_skipped_only_for_zeroed_space_and_with_a_peer(
+    monkeypatch, minor, is_zeroed, options
+):
     commands = []
     monkeypatch.setattr(mirror, "run", lambda *words, **_: commands.append(words))
     monkeypatch.setattr(mirror.Mirror, "observe", lambda _: state_of(minor))
 
-    mirror.Mirror("shop").grow()
+    mirror.Mirror("shop").grow(is_zeroed=is_zeroed)
     assert [*commands[0][3:]] == options

@@ -1,9 +1,8 @@
-"""`volume grow`, `relocate` and `promote`. Each changes the configuration, and the agents act."""
+"""`volume grow`, `relocate`, `rebuild` and `promote`. Each makes a request, and the agents act."""
 
 from __future__ import annotations
 
 from datetime import UTC, datetime
-from typing import Final
 
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import nodes, read, resources
@@ -17,6 +16,7 @@ from pcsx.shell.agents.machine_facts import facts_of
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 from pcsx.shell.services.volume.commands.lookup import (
+    STATUS_HINT,
     Instances,
     find_primary,
     find_volume,
@@ -25,13 +25,12 @@ from pcsx.shell.services.volume.commands.lookup import (
 )
 from pcsx.text.listing import listed
 
-_STATUS_HINT: Final = "To see why, run: pcsx volume status"
-
 
 def register(level: CommandGroup) -> None:
     """Add this module's subcommands to the command group *level*."""
     level.verb("grow", usage="[ID] SIZE")(grow)
     level.verb("relocate", usage="[ID] NODE")(relocate)
+    level.verb("rebuild", usage="[ID] NODE")(rebuild)
     options = {"accept-loss": "Promote the copy, although it lacks the latest writes."}
     level.verb("promote", usage="[ID] NODE", options=options)(promote)
 
@@ -52,12 +51,12 @@ def grow(run: Run, words: list[str]) -> None:
         hint = "Enlarge the device on both nodes with a copy. The volume then grows automatically."
         raise Failed(f"{volume.id} is on {volume.device}, which decides its size", hint)
 
+    old_bytes = volume.size_bytes if text.startswith("+") else 0
     try:
-        size_bytes = parse_size(text.removeprefix("+"))
+        size_bytes = parse_size(text.removeprefix("+"), added_to=old_bytes)
     except ValueError as error:
         raise Failed(str(error)) from None
     if text.startswith("+"):
-        size_bytes += volume.size_bytes
         text = f"{size_bytes >> 20}M"
 
     run.give({"id": volume.id, "size_bytes": size_bytes})
@@ -92,8 +91,7 @@ def _find_size(instances: Instances) -> int:
 def relocate(run: Run, words: list[str]) -> None:
     """Bring the standby copy to NODE, so that the service can move there.
 
-    The service keeps running, but has only one current copy until the new one is complete. If NODE
-    has a copy that cannot be resynchronized, it is built again.
+    The service keeps running, but has only one current copy until the new one is complete.
 
     \b
     Example:
@@ -107,11 +105,7 @@ def relocate(run: Run, words: list[str]) -> None:
         run.mark_no_change()
         run.note(f"{node} already has an up-to-date copy of {volume.id}.")
         return
-    if not primary:
-        raise Failed(f"{volume.id} has no primary to copy from", _STATUS_HINT)
-    if volume.record and primary not in volume.record.current:
-        # The standby's copy would be given up while it is the only good one.
-        raise Failed(f"the copy on {primary} is still being resynchronized", _STATUS_HINT)
+    _require_source(volume, primary)
 
     state = instances[node].state
     if state and state["resync_percent"] is not None:  # a request would start that over
@@ -125,6 +119,51 @@ def relocate(run: Run, words: list[str]) -> None:
         return node in instances and instances[node].is_current
 
     wait_until(run, volume, f"{node} has an up-to-date copy", has_copy)
+
+
+def rebuild(run: Run, words: list[str]) -> None:
+    """Discard the standby copy on NODE, and build it again from the primary's.
+
+    Only the blocks that differ are sent, and they are not kept; see also `pcsx volume verify`. The
+    service keeps running, but has only one current copy until the new one is complete.
+
+    \b
+    Example:
+        pcsx volume rebuild shop n2 --wait
+    """
+    volume, node, instances = _find_instance(run, words)
+    primary = find_primary(instances)
+    run.give({"id": volume.id, "node": node, "primary": primary})
+
+    if volume.record is None or node not in volume.record.nodes:
+        hint = f"To bring one there, run: pcsx volume relocate {volume.id} {node}"
+        raise Failed(f"{node} has no copy of {volume.id}", hint)
+    if node == primary:
+        standby = volume.record.peer_of(node) or "NODE"
+        hint = f"Switch over first: pcsx resource move {volume.id} {standby} --promoted"
+        raise Failed(f"the copy on {node} is in use", hint)
+    _require_source(volume, primary)
+
+    old_token = volume.record.token_of(node)
+    run.change(lambda cib: _with_request(cib, volume, node, COPY_REQUEST))
+
+    def has_new_copy(instances: Instances) -> bool:
+        record = read_record(run.cib(), volume.name)
+        is_new = (
+            record is not None and record.token_of(node) != old_token and node in record.current
+        )
+        return is_new and node in instances and instances[node].is_current
+
+    wait_until(run, volume, f"{node} has a new, up-to-date copy", has_new_copy)
+
+
+def _require_source(volume: ConfiguredVolume, primary: str) -> None:
+    if not primary:
+        raise Failed(f"{volume.id} has no primary to copy from", STATUS_HINT)
+
+    # The standby's copy would be given up while it is the only good one.
+    if volume.record and primary not in volume.record.current:
+        raise Failed(f"the copy on {primary} is still being resynchronized", STATUS_HINT)
 
 
 def _check_room(run: Run, volume: ConfiguredVolume, node: str) -> None:
@@ -193,10 +232,11 @@ def _describe_loss(volume: ConfiguredVolume, node: str) -> str:
 
     holders = listed(sorted(record.current))
     loss = f"All writes on {holders} since {node} lost contact would be lost."
-    if not record.lost_since:
+    since_s = record.stale_since or record.lost_since
+    if not since_s:
         return loss
 
-    moment = datetime.fromtimestamp(record.lost_since, UTC).astimezone()
+    moment = datetime.fromtimestamp(since_s, UTC).astimezone()
     return f"{loss} The disconnection was recorded at {moment:%F %T %Z}."
 
 

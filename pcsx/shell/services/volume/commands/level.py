@@ -21,7 +21,8 @@ command = CommandGroup(
 
 MODULES: Final = {
     ".status": "status",
-    ".copies": "grow relocate promote",
+    ".copies": "grow relocate rebuild promote",
+    ".verify": "verify",
     ".release": "release",
 }
 """An optional index of the subcommands in each module, so that only one has to be imported."""

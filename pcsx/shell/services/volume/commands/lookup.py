@@ -16,6 +16,7 @@ from pcsx.shell.core.run import Run
 from pcsx.shell.output.running import nodes_of, promoted_on
 from pcsx.status.agent_health import agent_health_of
 
+STATUS_HINT: Final = "To see why, run: pcsx volume status"
 _POLL_S: Final = 0.5
 
 

@@ -24,6 +24,7 @@ from pcsx.cib.edit.properties import set_properties
 from pcsx.errors import Failed, Finding, PcsxError
 from pcsx.protocol import GetStatus
 from pcsx.services.volume.configured import ConfiguredVolume, find_services, format_size
+from pcsx.services.volume.integrity import integrity_name
 from pcsx.services.volume.record import record_name
 from pcsx.services.volume.settings import storage_directory
 from pcsx.services.volume.suitability import HEADROOM_BYTES, inspect_node
@@ -196,7 +197,8 @@ class VolumeRelease:
             cib = confine(cib, f"{id}-nodes", id, self._node, only_promoted=False)
 
         cib = delete(cib, self._volume.id).cib
-        return set_properties(cib, {record_name(self._volume.name): ""})
+        record_names = (record_name(self._volume.name), integrity_name(self._volume.name))
+        return set_properties(cib, dict.fromkeys(record_names, ""))
 
     def _unseal_others(self) -> list[str]:
         """Unseal the directories on the other nodes; return those where that has failed."""

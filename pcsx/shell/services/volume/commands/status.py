@@ -1,4 +1,4 @@
-"""`volume status`: the copies of each volume, its space, and the originals that are kept."""
+"""`volume status`: the copies of each volume, its space, its verification and its originals."""
 
 from __future__ import annotations
 
@@ -7,13 +7,16 @@ from datetime import UTC, datetime
 from typing import Literal, TypedDict
 
 from pcsx.change.intent import Intent
+from pcsx.common.health import VolumeState
 from pcsx.errors import PcsxError
 from pcsx.services.volume.configured import (
     ConfiguredVolume,
     find_services,
     find_volumes,
     format_size,
+    read_integrity,
 )
+from pcsx.services.volume.integrity import IntegrityRecord
 from pcsx.services.volume.settings import storage_directory
 from pcsx.services.volume.suitability import inspect_node
 from pcsx.shell.core.review_facts import ask_nodes
@@ -41,6 +44,18 @@ class VolumeNodeRow(TypedDict):
     """What the node had in the directories before; null if it could not be asked."""
 
 
+class VerificationRow(TypedDict):
+    """The comparison of a volume's copies."""
+
+    at: str | None
+    """When the last complete one ended, in ISO 8601."""
+    differences: int
+    """How many blocks have been repaired since the copies were last found equal."""
+    summary: str
+    percent: int | None
+    """How far the one that is running has come."""
+
+
 class VolumeRow(TypedDict):
     """A volume in the output. Only a volume with a primary reports its space."""
 
@@ -52,6 +67,7 @@ class VolumeRow(TypedDict):
     is_encrypted: bool
     size_bytes: int | None
     free_bytes: int | None
+    verification: VerificationRow
     nodes: list[VolumeNodeRow]
 
 
@@ -61,7 +77,7 @@ def register(level: CommandGroup) -> None:
 
 
 def status(run: Run, words: list[str]) -> None:
-    """Show where the copies are, the free space, and the original directories that are kept.
+    """Show where the copies are, the free space, the last verification, and kept originals.
 
     \b
     Example:
@@ -101,7 +117,25 @@ def _read_volume(run: Run, volume: ConfiguredVolume) -> VolumeRow:
         is_encrypted=volume.params.get("encryption") != "none",
         size_bytes=state["size_bytes"] if state else None,
         free_bytes=state["free_bytes"] if state else None,
+        verification=describe_verification(read_integrity(run.cib(), volume.name), state),
         nodes=nodes,
+    )
+
+
+def describe_verification(integrity: IntegrityRecord, state: VolumeState | None) -> VerificationRow:
+    """Return the result of the last verification. *state* is the primary's."""
+    moment = datetime.fromtimestamp(integrity.verified_at, UTC).astimezone()
+    summary = f"Verified at {moment:%F %T %Z}" if integrity.verified_at else "Not verified yet"
+    if differences := integrity.describe_differences():
+        summary += f": {differences}"
+    elif integrity.verified_at:
+        summary += ": the copies were equal"
+
+    return VerificationRow(
+        at=moment.isoformat() if integrity.verified_at else None,
+        differences=integrity.differences + integrity.new_differences,
+        summary=summary,
+        percent=state.get("verify_percent") if state else None,
     )
 
 
@@ -138,6 +172,10 @@ def _describe_volume(row: VolumeRow) -> Iterator[str]:
         yield f"  {format_size(row['free_bytes'])} of {format_size(row['size_bytes'])} free"
     traffic = "encrypted" if row["is_encrypted"] else "not encrypted"
     yield f"  Stored in {row['storage']}; the mirror's traffic is {traffic}"
+
+    yield f"  {row['verification']['summary']}"
+    if row["verification"]["percent"] is not None:
+        yield f"  A verification is running ({row['verification']['percent']}%)"
 
     for node in row["nodes"]:
         yield f"  {node['node']}: {node['health']}"
