@@ -24,6 +24,7 @@ from tests.machines.volume_support import volume_cluster
 SIZE_MIB: Final = 256
 PRIMARY: Final = 0
 STANDBY: Final = 1
+HEADERS: Final = ("", "median", "goal")
 QUIET_S: Final = 10
 """The pause before a measurement, in which the checks that follow a start come to an end."""
 PARTITION: Final = """#!/usr/bin/python3
@@ -136,6 +137,38 @@ def measure_commits(shop: Shop, runs: int) -> dict[str, list[float]]:
     return dict(zip(directories, map(list, zip(*rates, strict=True)), strict=True))
 
 
+def measure_verification_share(shop: Shop, runs: int) -> float:
+    """Return the commit rate during a verification, as a share of the rate without one."""
+    primary, _ = shop.wait_until_mirrored()
+    shop.machines.put("/usr/local/bin/commit-rates", COMMIT_RATES)
+    device = f"$(findmnt --noheadings --nofsroot --output SOURCE {DIRECTORY})"
+
+    def measure() -> float:
+        return float(shop.cluster.run(f"commit-rates 2 {DIRECTORY}", primary))
+
+    # The agent sets the rate. Short turns then keep other load on the host out of the figure.
+    shop.cluster.run("pcsx volume verify shop")
+    until(lambda: shop.drbd(primary).startswith("VerifyS"), PATIENCE_S, "it is verifying", 1)
+    shop.cluster.run("pcsx property set maintenance-mode=true")
+
+    shares = []
+    for _ in range(5 * runs):
+        during = measure()
+        shop.cluster.run(f"drbdsetup verify {device} --stop=0", primary)
+        until(lambda: shop.drbd(primary).startswith("Connected"), PATIENCE_S, "it has stopped", 0.2)
+
+        shares.append(during / measure())
+        shop.cluster.run(f"drbdsetup verify {device} --start=0", primary)
+
+    shop.cluster.run("pcsx property unset maintenance-mode")
+    shop.cluster.run(f"drbdsetup verify {device} --stop=0", primary)
+    print(
+        f"during a verification: {[round(share, 2) for share in shares]}, {describe_load()}",
+        flush=True,
+    )
+    return median(shares)
+
+
 def measure_resync_mb_s(shop: Shop) -> float:
     primary, _ = shop.wait_until_mirrored()
     device = f"$(findmnt --noheadings --nofsroot --output SOURCE {DIRECTORY})"
@@ -157,6 +190,7 @@ def describe_load() -> str:
 
 def measure_speed(shop: Shop, runs: int) -> list[Row]:
     commits = measure_commits(shop, runs)
+    verification_share = measure_verification_share(shop, runs)
     resync_mb_s = median(measure_resync_mb_s(shop) for _ in range(runs))
 
     def share(name: str) -> float:
@@ -168,6 +202,7 @@ def measure_speed(shop: Shop, runs: int) -> list[Row]:
         Row("  share of that, DRBD by hand on a loop device", share("loop")),
         Row("  share of that, volume in a file", share("file"), "at least 0.8"),
         Row("  share of that, volume with device=", share("device"), "at least 0.8"),
+        Row("share of a volume's rate during a verification", verification_share, "at least 0.7"),
         Row("resync under a writer, MB/s", resync_mb_s, "at least 10"),
     ]
 
@@ -208,6 +243,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m tests.bench.data", description=__doc__)
     parser.add_argument("runs", type=int, nargs="?", default=3)
     parser.add_argument("--only-downtime", action="store_true")
+    parser.add_argument("--only-speed", action="store_true")
     parser.add_argument("--watchdog", action="store_true", help="fence with softdog, not with BMCs")
     options = parser.parse_args()
     runs = options.runs
@@ -217,6 +253,11 @@ def main() -> None:
             cluster.fence_with_watchdogs()
 
         shop = Shop(cluster)
+        if options.only_speed:
+            shop.create(f"data={DIRECTORY} size={SIZE_MIB}M source=n1")
+            print(tabulate(measure_speed(shop, runs), HEADERS, floatfmt=".2f"))
+            return
+
         shop.create("data=none")
         plain_failover_s = median(
             measure_pause_s(shop, cluster.place("shop-server")) for _ in range(runs)
@@ -231,7 +272,7 @@ def main() -> None:
             rows += measure_speed(shop, runs)
         rows += measure_downtime(shop, runs, plain_failover_s, goal_s=2 if options.watchdog else 3)
 
-    print(tabulate(rows, ("", "median", "goal"), floatfmt=".2f"))
+    print(tabulate(rows, HEADERS, floatfmt=".2f"))
 
 
 if __name__ == "__main__":

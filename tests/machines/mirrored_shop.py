@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import json
 import re
 import time
 from collections.abc import Iterator
@@ -62,14 +63,12 @@ class Shop:
         self.cluster = cluster
         self.machines = cluster.machines
 
-    def create(self, options: str = f"data={DIRECTORY} size=128M") -> None:
+    def create(self, options: str = f"data={DIRECTORY} size=128M", *, waits: bool = True) -> None:
         """Install the program, and run the recipe."""
         self.machines.put("/opt/shop/serve", PROGRAM)
         self.machines.everywhere(f"mkdir -p {DIRECTORY} && sync")
-        self.cluster.run(
-            f"pcsx recipe app shop command=/opt/shop/serve ip={VIP} port={PORT} {options} "
-            f"--wait={PATIENCE_S}"
-        )
+        recipe = f"pcsx recipe app shop command=/opt/shop/serve ip={VIP} port={PORT} {options}"
+        self.cluster.run(f"{recipe} --wait={PATIENCE_S}" if waits else recipe)
 
     def ask(self, request: object, timeout_s: float) -> str | None:
         """Return the program's answer to a client outside, or None if there is none in time."""
@@ -123,7 +122,7 @@ class Shop:
     def find_copies(self) -> tuple[str, str] | None:
         """Return the primary and the standby, if DRBD and the record call both current."""
         for node in self.machines.nodes:
-            if self.drbd(node) == "Connected Primary/Secondary UpToDate/UpToDate":
+            if self.drbd(node).endswith(" Primary/Secondary UpToDate/UpToDate"):
                 record = self.record(node)
                 if record is not None and len(record.current) == 2:
                     return node, record.peer_of(node)
@@ -156,6 +155,23 @@ class Shop:
         finally:
             if self.machines.is_on(node):
                 self.machines.run(node, "tc qdisc del dev eth0 ingress", check=False)
+
+    def are_images_equal(self) -> bool:
+        """Stop all volumes for a moment, and return whether each has two identical copies."""
+        rows = json.loads(self.cluster.run("pcsx volume status --json"))["data"]["volumes"]
+        ids = " ".join(row["id"] for row in rows)
+
+        self.cluster.run(f"pcsx resource disable {ids} --force --wait={PATIENCE_S}")
+        digests = [
+            [
+                self.cluster.run(f"md5sum {row['storage']}", node["node"])
+                for node in row["nodes"]
+                if node["is_current"]
+            ]
+            for row in rows
+        ]
+        self.cluster.run(f"pcsx resource enable {ids} --force")
+        return all(len(pair) == 2 and pair[0] == pair[1] for pair in digests)
 
     def list_split_brains(self) -> list[str]:
         """Return what the kernels have said about a split brain, in any of their boots."""

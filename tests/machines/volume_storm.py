@@ -1,8 +1,11 @@
-"""Random faults under a writer: `python -m tests.machines.volume_storm --minutes 30`.
+"""Random faults under a writer: `python -m tests.machines.volume_storm --faults 60`.
 
-Each round has up to three faults in quick succession. Then all is repaired, and the service must
+Each round has five or six faults in quick succession. Then all is repaired, and the service must
 return with two current copies and every write that it has ever acknowledged. The exit status is 0
-only if that always holds, and DRBD never reports a split brain.
+only if that always holds, DRBD never reports a split brain, and the images are equal at the end.
+
+A storm can run in parts, each with its own `--seed`. With `PCSX_TEST_KEEP=1`, a part continues on
+the machines of the last one. On new machines, the first fault strikes the volume's first copy.
 
 `--sabotage` proves the judge: it breaks the machines' copy of the code, and writes must be lost.
 """
@@ -13,21 +16,31 @@ import argparse
 import contextlib
 import os
 import random
+import re
 import sys
+import threading
 import time
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
 from typing import Final, NamedTuple
 
 from tests.machines.disk_images import SITE_PACKAGES
-from tests.machines.mirrored_shop import Shop, shop_cluster
+from tests.machines.mirrored_shop import DIRECTORY, Shop
 from tests.machines.rig import until
 from tests.machines.scenario import PATIENCE_S
+from tests.machines.volume_support import volume_cluster
 from tests.machines.writes import NumberWriter
 from tests.waiting import TimedOut
 
 VOLUME_CODE: Final = f"{SITE_PACKAGES}/pcsx/services/volume"
+STORAGE: Final = "/var/lib/pcsx-volumes"
+RESYNC_BEGINS: Final = "Began resync"
+SIZE: Final = "64M"
+FAILURE_TIMEOUT_S: Final = 8
+"""That of the profile `vm`. The mirror drops a peer a second or two later."""
 WRITE_THROUGH: Final = """\
     run("sh", "-c", f"echo write through >/sys/block/{device[5:]}/queue/write_cache")
 """
@@ -50,6 +63,12 @@ SABOTAGES: Final = {
         new="False",
         fault="cut the primary of a broken mirror",
     ),
+    "proof": Sabotage(
+        file="agent/instance.py",
+        old="is_proven=not self.state.get(UNPROVEN)",
+        new="is_proven=True",
+        fault="restore the standby's files",
+    ),
     "flushes": Sabotage(
         file="agent/backing.py",
         old="    discard_limit = ",
@@ -62,7 +81,8 @@ SABOTAGES: Final = {
 class VolumeStorm:
     """The faults, and the judge."""
 
-    def __init__(self, shop: Shop, writer: NumberWriter, seed: int) -> None:
+    def __init__(self, shop: Shop, writer: NumberWriter, seed: int, openers: list[str]) -> None:
+        """The first rounds begin with the faults in *openers*."""
         self.shop = shop
         self.machines = shop.cluster.all_machines
         self.writer = writer
@@ -82,9 +102,26 @@ class VolumeStorm:
             "drain the primary": self._drain,
             "cut all power": self.cut_all_power,
         }
+        self.first_faults: dict[str, Callable[[], None]] = {
+            "roll the standby back": lambda: self._roll_back(self._standby),
+            "roll the primary back": lambda: self._roll_back(self._primary),
+            "cut all power, roll the primary back": lambda: self._roll_back(
+                self._primary, cuts_all=True
+            ),
+            "cut all power, roll the standby back": lambda: self._roll_back(
+                self._standby, cuts_all=True
+            ),
+            "restore the standby's files": lambda: self._restore_files(self._standby),
+            "restore the primary's files": lambda: self._restore_files(self._primary),
+            "cut during a resync": self._cut_during_resync,
+            "cut during a grow": self._cut_during_grow,
+            "cut during a verification": self._cut_during_verification,
+        }
+        """These need two current copies, so they can only begin a round."""
         if not shop.cluster.has_witness:
-            self.faults["lose the standby until it is replaced"] = self._replace_standby
-        self._deck: list[str] = []
+            self.first_faults["cut during a relocation"] = self._cut_during_relocation
+            self.first_faults["lose the standby until it is replaced"] = self._replace_standby
+        self._deck = openers[::-1]
 
     # Faults
 
@@ -94,17 +131,17 @@ class VolumeStorm:
 
     def _isolate(self, node: str) -> None:
         self.machines.cut_cable(node)
-        time.sleep(self._dice.uniform(2, 25))
+        time.sleep(self._dice.uniform(2, 3 * FAILURE_TIMEOUT_S))
         self.machines.reconnect_cable(node)
 
     def _break_mirror(self) -> None:
         with self.shop.broken_mirror(self._standby):
-            time.sleep(self._dice.uniform(2, 15))
+            time.sleep(self._dice.uniform(2, 2 * FAILURE_TIMEOUT_S))
 
     def _cut_primary_of_broken_mirror(self) -> None:
         """Leave only a stale copy, for long enough that the cluster could promote it."""
         self._repairs.enter_context(self.shop.broken_mirror(self._standby))
-        time.sleep(5)
+        time.sleep(FAILURE_TIMEOUT_S + 3)
         self._wait_for_a_write(limit_s=30)
 
         with self.machines.unplugged(self._primary):
@@ -122,6 +159,103 @@ class VolumeStorm:
             until(self.shop.find_copies, 150, "the spare has a copy", 10)
             self.counts["rebuilt copies"] += 1
 
+    def _roll_back(self, node: str, *, cuts_all: bool = False) -> None:
+        """Revert the whole machine to a snapshot that was taken while it was running."""
+        self.machines.take_snapshot(node)
+        self._write_for_a_while()
+
+        if cuts_all:
+            self.machines.cut_all_power()
+        with self.machines.unplugged(node):
+            self.machines.restore_snapshot(node)
+
+        self._serve_from(node)
+
+    def _restore_files(self, node: str) -> None:
+        """Put back a backup of the copy's files, or of some, which were saved one after another."""
+        names = self._dice.choice(("copy meta.img data.img", "data.img meta.img copy", "data.img"))
+        log(f"  the backup has {names}")
+        save = f"for name in {names}; do cp -a $name /root/backup; sleep 1; done"
+        self.machines.run(
+            node, f"rm -rf /root/backup; mkdir /root/backup; cd {STORAGE}/shop-*/ && {save}"
+        )
+        self._write_for_a_while()
+
+        restore = f"cp -a /root/backup/* {STORAGE}/shop-*/ && sync"
+        self.machines.run(node, f"systemctl stop pcsx && {restore} && systemctl start pcsx")
+        self._serve_from(node)
+
+    def _write_for_a_while(self) -> None:
+        for _ in range(5):
+            self._wait_for_a_write(limit_s=30)
+            time.sleep(1)
+
+    def _serve_from(self, node: str) -> None:
+        """Have *node* serve its copy, before a later fault can replace that and hide a loss."""
+        self.recover()
+        self._find_roles()
+        if self._standby == node and not self.counts["lost"]:
+            self._drain()
+            self._wait_for_a_write(limit_s=60)
+            self._look_for_losses()
+
+    def _cut_during_resync(self) -> None:
+        with self._cutting_at(RESYNC_BEGINS):
+            self._request(f"pcsx volume rebuild shop {self._standby}")
+
+    def _cut_during_relocation(self) -> None:
+        (spare,) = set(self.machines.nodes) - {self._primary, self._standby}
+        with self._cutting_at(RESYNC_BEGINS):
+            self._request(f"pcsx volume relocate shop {spare}")
+
+    def _cut_during_verification(self) -> None:
+        with self._cutting_at("-> Verify"):
+            self._request("pcsx volume verify shop")
+
+    def _cut_during_grow(self) -> None:
+        # The files grow first, then DRBD, and then the file system.
+        step = self._dice.choice((r"loop\d+", r"drbd\d+"))
+        with self._cutting_at(f"{step}: detected capacity change"):
+            self._request("pcsx volume grow shop +8M")
+
+    def cut_during_first_copy(self) -> None:
+        """Give the running service its volume, and strike while the second copy is being built."""
+        self.counts["faults"] += 1
+        self.counts["cut during the first copy"] += 1
+        log("cut during the first copy")
+
+        with ThreadPoolExecutor() as threads, self._cutting_at(RESYNC_BEGINS):
+            threads.submit(self.shop.create, f"data={DIRECTORY} size={SIZE} --update", waits=False)
+
+    @contextlib.contextmanager
+    def _cutting_at(self, pattern: str) -> Iterator[None]:
+        """After the block, cut the power of the first or second machine that logs *pattern*.
+
+        A command on the machine would be too slow to hit what takes only a few seconds.
+        """
+        consoles = {node: self.machines.folder(node) / "console" for node in self.machines.nodes}
+        offsets = {node: console.stat().st_size for node, console in consoles.items()}
+        rank = self._dice.choice((0, 1))
+        witnesses: list[str] = []
+
+        def is_logged() -> bool:
+            for node, console in consoles.items():
+                text = console.read_bytes()[offsets[node] :].decode(errors="replace")
+                if node not in witnesses and re.search(pattern, text):
+                    witnesses.append(node)
+            return len(witnesses) > rank
+
+        yield
+        until(is_logged, PATIENCE_S, f"the kernel logs {pattern}", 0.1)
+        self.machines.cut_power_at_once([witnesses[rank]])
+        log(f"  {witnesses[rank]} has lost power")
+
+    def _request(self, line: str) -> None:
+        """Have the primary run *line* until it is accepted, without waiting for that."""
+        retries = f"for _ in 1 2 3 4 5; do {line} && break; sleep 5; done"
+        run = partial(self.machines.run, self._primary, retries, check=False)
+        threading.Thread(target=run, daemon=True).start()
+
     def _drain(self) -> None:
         node = self._primary
         self._repairs.callback(self._run_anywhere, f"pcsx node unstandby {node}")
@@ -132,7 +266,7 @@ class VolumeStorm:
         self.machines.cut_all_power()
         for node in self._dice.sample(self.machines.nodes, len(self.machines.nodes)):
             self.machines.power_on(node)
-            time.sleep(self._dice.choice((0, 0, 15)))
+            time.sleep(self._dice.choice((0, 0, 10)))
 
     def _wait_for_a_write(self, limit_s: float) -> None:
         count = len(self.writer.successes) + 3
@@ -153,8 +287,8 @@ class VolumeStorm:
     def draw_faults(self) -> list[str]:
         """Return a round's faults. The first ones go through all kinds before any is repeated."""
         if not self._deck:
-            self._deck = self._dice.sample(list(self.faults), len(self.faults))
-        others = self._dice.choices(list(self.faults), k=self._dice.choice((0, 1, 1, 2)))
+            self._deck = self._dice.sample(list(self.first_faults), len(self.first_faults))
+        others = self._dice.sample(list(self.faults), self._dice.choice((4, 4, 5, 5)))
         return [self._deck.pop(), *others]
 
     def run_round(self, faults: list[str]) -> None:
@@ -164,8 +298,9 @@ class VolumeStorm:
                 self._find_roles()
                 log(f"{fault} (primary {self._primary}, standby {self._standby})")
                 self.counts[fault] += 1
-                self.faults[fault]()
-                time.sleep(self._dice.choice((1, 4, 10, 25)))
+                self.counts["faults"] += 1
+                (self.first_faults | self.faults)[fault]()
+                time.sleep(self._dice.choice((1, 1, 4, 10)))
 
         if not self.counts["lost"]:
             self.recover()
@@ -228,39 +363,59 @@ def run_storm(shop: Shop, arguments: argparse.Namespace) -> bool:
     """Return whether the volume has kept its promise."""
     sabotage = SABOTAGES.get(arguments.sabotage)
     writer = shop.writer()
-    storm = VolumeStorm(shop, writer, arguments.seed)
-    if sabotage is not None:
-        apply_sabotage(shop, sabotage)
-        storm.cut_all_power()
-        storm.recover()
-
-    end = time.monotonic() + 60 * arguments.minutes
+    storm = VolumeStorm(shop, writer, arguments.seed, arguments.open_with)
     rounds = 0
     with writer:
-        writer.wait_for_a_success()
-        while time.monotonic() < end and not storm.counts["lost"]:
+        if not shop.machines.kept:
+            writer.wait_for_a_success()
+            storm.cut_during_first_copy()
+        storm.recover()
+
+        if sabotage is not None:
+            apply_sabotage(shop, sabotage)
+            storm.cut_all_power()
+            storm.recover()
+
+        while storm.counts["faults"] < arguments.faults and not storm.counts["lost"]:
             rounds += 1
             storm.run_round([sabotage.fault] if sabotage else storm.draw_faults())
             log(
-                f"round {rounds}: {len(writer.acknowledged)} acknowledged, "
+                f"round {rounds}: {storm.counts['faults']} faults, "
+                f"{len(writer.acknowledged)} acknowledged, "
                 f"{storm.counts['lost']} lost; load average {os.getloadavg()[0]:.0f}"
             )
 
     split_brains = shop.list_split_brains()
     log(f"{len(split_brains)} split brains; {dict(storm.counts)}")
-    return not (storm.counts["lost"] or storm.counts["cleanups"] or split_brains)
+    if storm.counts["lost"]:
+        return False
+
+    are_equal = shop.are_images_equal()
+    log(f"the images are {'equal' if are_equal else 'different'}")
+    return are_equal and not (storm.counts["cleanups"] or split_brains)
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--minutes", type=float, default=30)
+    parser.add_argument("--faults", type=int, default=60)
     parser.add_argument("--seed", type=int, default=1)
+    parser.add_argument(
+        "--open-with",
+        nargs="+",
+        default=[],
+        metavar="FAULT",
+        help="what the first rounds begin with",
+    )
     parser.add_argument("--witness", action="store_true", help="two nodes and a witness")
     parser.add_argument("--sabotage", choices=SABOTAGES)
     parser.add_argument("--name", default="volume-storm", help="the name of the machines")
     arguments = parser.parse_args()
 
-    with shop_cluster(arguments.name, has_witness=arguments.witness) as shop:
+    with volume_cluster(arguments.name, has_witness=arguments.witness) as cluster:
+        shop = Shop(cluster)
+        if not cluster.machines.kept:
+            shop.create("data=none")
+
         try:
             sys.exit(0 if run_storm(shop, arguments) else 1)
         finally:

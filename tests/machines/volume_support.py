@@ -20,6 +20,7 @@ import signal
 import subprocess
 import sys
 import tarfile
+import time
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Final
@@ -35,6 +36,9 @@ PACKAGES: Final = (
     "tcpdump"
 )
 WITNESS: Final = "n3"
+_ROOT_DISK: Final = "ubd0.disk"
+_UNDO_LOG: Final = "ubd0.disk.undo"
+_CHUNK_BYTES: Final = 1 << 18
 SPEED_UP: Final = "rm -f /usr/lib/systemd/system-generators/*"
 """Nothing here needs them, and they slow each boot and each reload of systemd."""
 TRUST_USERS: Final = "install -D /dev/null /etc/pcsx/trust-local-users"
@@ -84,10 +88,14 @@ class DiskMachines(Machines):
 
     def cut_all_power(self) -> None:
         """Cut the power of all machines at the same moment."""
-        running = [node for node in self.nodes if self.is_on(node)]
+        self.cut_power_at_once(self.nodes)
+
+    def cut_power_at_once(self, nodes: Iterable[str]) -> None:
+        """Cut the power of *nodes*, without the time that `cut_power` needs to start a program."""
+        running = [node for node in nodes if self.is_on(node)]
         for node in running:
             os.killpg(int((self.folder(node) / "pid").read_text()), signal.SIGKILL)
-        until(lambda: not any(map(self.is_on, running)), 20, "all machines are off", 0.05)
+        until(lambda: not any(map(self.is_on, running)), 20, "the machines are off", 0.05)
 
     @contextlib.contextmanager
     def without_power_and_bmc(self, node: str) -> Iterator[None]:
@@ -116,6 +124,27 @@ class DiskMachines(Machines):
             yield
         finally:
             switch("up")
+
+    def take_snapshot(self, node: str) -> None:
+        """Pause the running machine, and copy its root disk as a power cut would leave it."""
+        folder = self.folder(node)
+        kernel = int((folder / "pid").read_text())
+
+        # Most of the disk never changes, so it is copied before the pause.
+        _copy_disk(folder / _ROOT_DISK, folder / f"{_ROOT_DISK}.snapshot")
+        os.kill(kernel, signal.SIGSTOP)
+        try:
+            time.sleep(0.3)  # another thread completes the requests that are under way
+            _update_copy(folder / _ROOT_DISK, folder / f"{_ROOT_DISK}.snapshot")
+            _copy_disk(folder / _UNDO_LOG, folder / f"{_UNDO_LOG}.snapshot")
+        finally:
+            os.kill(kernel, signal.SIGCONT)
+
+    def restore_snapshot(self, node: str) -> None:
+        """Put the snapshot in place of the root disk of a machine that is off."""
+        assert not self.is_on(node)
+        for name in (_ROOT_DISK, _UNDO_LOG):
+            (self.folder(node) / f"{name}.snapshot").replace(self.folder(node) / name)
 
     def list_reset(self) -> list[str]:
         """Return the machines that softdog has reset. They hang until their power is cut."""
@@ -161,6 +190,23 @@ class DiskMachines(Machines):
             for name, modified in files.items():
                 if installed.get(name) != modified:
                     archive.add(code / name, name)
+
+
+def _copy_disk(source: Path, target: Path) -> None:
+    subprocess.run(["cp", "--sparse=always", source, target], check=True)
+
+
+def _update_copy(source: Path, target: Path) -> None:
+    """Make the sparse file *target* equal to *source*, by writing only what differs."""
+    with source.open("rb", buffering=0) as original, target.open("r+b", buffering=0) as duplicate:
+        offset = 0
+        with contextlib.suppress(OSError):  # there is no more data after the offset
+            while True:
+                offset = original.seek(offset, os.SEEK_DATA)
+                chunk = original.read(_CHUNK_BYTES)
+                if chunk != os.pread(duplicate.fileno(), len(chunk), offset):
+                    os.pwrite(duplicate.fileno(), chunk, offset)
+                offset += len(chunk)
 
 
 class VolumeCluster(Cluster):
