@@ -27,6 +27,7 @@ from pcsx.cib.document import Cib
 from pcsx.cib.nodes import members
 from pcsx.errors import Finding, Severity
 from pcsx.services.hazards import find_service_hazards
+from pcsx.services.hetzner import rules as hetzner
 from pcsx.services.nfs import rules as exports
 from pcsx.services.vm import rules as guests
 from pcsx.services.volume import change_rules as volumes
@@ -68,6 +69,7 @@ SAFETY: Final = (
     ChangeRule(exports.check_exports, Strictness.UNLESS_IMPORTED_OR_FOREIGN),
     ChangeRule(virtual_ips.check_configured_addresses, Strictness.UNLESS_IMPORTED),
     ChangeRule(virtual_ips.check_node_addresses, needs_cluster=True),
+    ChangeRule(hetzner.check_alias_limit, Strictness.UNLESS_IMPORTED_OR_FOREIGN),
     ChangeRule(regrouping.check_groups, Strictness.UNLESS_IMPORTED),
     ChangeRule(regrouping.check_uncloned_databases, needs_cluster=True),
     ChangeRule(volumes.check_volumes),

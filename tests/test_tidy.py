@@ -489,6 +489,7 @@ IMPORTING_A_SERVICE = {
     "pcsx.services.job.config": "the logs and the comparison of files need the units of a job",
     "pcsx.services.job.swapping": "a command that a job runs records its stop of the service",
     "pcsx.services.nfs.rules": "`review.py` lists all rules, in their order",
+    "pcsx.services.hetzner.rules": "the same",
     "pcsx.services.vm.rules": "the same",
     "pcsx.services.volume.change_rules": "the same",
     "pcsx.services.vm.image_rules": "cibadmin gets no review, but must not revert a guest's disk",

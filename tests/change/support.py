@@ -18,6 +18,7 @@ MORE_AGENTS = {
     "stonith:fence_watchdog": {**AGENTS["stonith:fence_test"], "parameters": {}},
     "stonith:fence_ipmilan": AGENTS["stonith:fence_test"],
     "ocf:pacemaker:remote": {"parameters": {"server": {"type": "string"}}},
+    "ocf:pcsx:hetzner-ip": {"parameters": {"ip": {"type": "string"}}},
     "ocf:pcsx:redis": {"parameters": {"encryption": {"type": "string"}}},
     "ocf:pcsx:vm": {"parameters": {"definition": {"type": "string"}}},
     "ocf:heartbeat:IPaddr2": {"parameters": {"ip": {"type": "string"}, "nic": {"type": "string"}}},

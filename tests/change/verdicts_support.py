@@ -93,6 +93,13 @@ VOLUME = "ocf:pcsx:volume name=v directories=/srv/v source=n1 size=1 minor=100 p
 CASES["volume-invalid"] = Case(
     "volume-invalid", START, f"resource create v {VOLUME}", f"primitive v {VOLUME}"
 )
+ALIASES = [f"route{number} ocf:pcsx:hetzner-ip ip=10.0.0.{number}" for number in range(1, 7)]
+CASES["address-limit"] = Case(
+    "address-limit",
+    "\n".join(f"primitive {alias}" for alias in ALIASES[:5]),
+    f"resource create {ALIASES[5]}",
+    f"primitive {ALIASES[5]}",
+)
 REDIS = "primitive cache ocf:pcsx:redis"
 CASES["mixed-releases"] = Case(
     "mixed-releases",

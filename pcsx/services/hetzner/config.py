@@ -14,6 +14,8 @@ ADDRESS_AGENT_TYPE: Final = "hetzner-ip"
 URL: Final = "api_url"
 TOKEN: Final = "api_token"
 HOST_MAP: Final = "pcmk_host_map"
+ALIASES_MAX: Final = 5
+"""How many alias IPs Hetzner lets a server have."""
 
 ENABLE_COMMAND: Final = "pcsx hetzner enable"
 TOKEN_COMMAND: Final = "pcsx hetzner token"

@@ -432,6 +432,7 @@ address: The address is invalid, or other machines cannot reach it.
 address-in-use: A virtual IP is the same as the address of a node, a fence device or the witness. \
 Or another resource still holds it. Choose an unused address. You can override this with --force, \
 but the address will be removed when the resource stops.
+address-limit: A node could get more addresses than its cloud provider allows for a server.
 address-removed: The change stops a virtual IP that is also a node's own address, which would \
 disconnect that node. The hint shows how to delete the resource without stopping it.
 address-twice: Two nodes have the same address.

@@ -42,6 +42,7 @@ class Server:
     aliases: list[str] = field(default_factory=list)
     labels: dict[str, str] = field(default_factory=dict)
     status: str = "running"
+    zone: str = "eu-central"
 
 
 @dataclass
@@ -232,6 +233,8 @@ class Cloud:
         aliases = body.get("alias_ips")
         if body.get("network") != server.network or not isinstance(aliases, list):
             raise Rejection(422, "invalid_input")
+        if len(aliases) > 5:
+            raise Rejection(422, "invalid_input")
 
         neighbours = [other for other in self.servers.values() if other.network == server.network]
         taken = {other.private_ip for other in neighbours}
@@ -296,7 +299,7 @@ class Cloud:
                 "firewalls": [],
             },
             "private_net": [card] if server.private_ip else [],
-            "location": _LOCATION,
+            "location": _LOCATION | {"network_zone": server.zone},
             "labels": server.labels,
             "locked": self._is_busy(("server", server.id)),
             "protection": {"delete": False, "rebuild": False},

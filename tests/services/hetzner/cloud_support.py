@@ -18,7 +18,9 @@ class LoopbackCloud(Cloud):
     def __init__(self) -> None:
         super().__init__()
         self.add_server("other", public_ip="203.0.113.9", private_ip="10.79.0.9")
-        self.add_server("n1", public_ip="127.0.0.1", private_ip="10.79.0.1")
+        self.add_server(
+            "n1", public_ip="127.0.0.1", public_ipv6="2001:db8:1::/64", private_ip="10.79.0.1"
+        )
         self.add_server("n2", public_ip="203.0.113.2", private_ip="10.79.0.2")
 
     @property

@@ -18,6 +18,7 @@ from pcsx.services.hetzner.agent.project import (
     HetznerProject,
     PrivateCard,
 )
+from pcsx.services.hetzner.config import ALIASES_MAX
 from pcsx.services.virtual_ip.agent.route.mover import AddressLocation
 
 CACHE_S: Final = 3500
@@ -84,10 +85,11 @@ class FloatingAddress(CloudAddress):
         return AddressLocation(holder == self._own_id, self._nodes.get(holder, f"server {holder}"))
 
     def move(self) -> None:
-        get_own_server(self._project, self._own_id)
+        own = get_own_server(self._project, self._own_id)
         floating = self._read()
         if floating["server"] == self._own_id:
             return
+        self._require_assignable(floating, own)  # before the address is taken from its holder
 
         path = f"/floating_ips/{floating['id']}/actions"
         try:
@@ -105,7 +107,20 @@ class FloatingAddress(CloudAddress):
         self._project.await_action(action, _ACTION_LIMIT_S)
 
     def _check(self, own: CloudServer, max_age_s: float) -> None:
-        self._refuse_blocked(self._find(max_age_s))
+        floating = self._find(max_age_s)
+        self._refuse_blocked(floating)
+        self._require_assignable(floating, own)
+
+    def _require_assignable(self, floating: FloatingIp, own: CloudServer) -> None:
+        is_ipv6 = ":" in self._address
+        if own["public_net"]["ipv6" if is_ipv6 else "ipv4"] is None:
+            kind = "IPv6" if is_ipv6 else "IPv4"
+            raise _Unusable(f"the server {own['name']} needs a primary {kind} address to take it")
+
+        if "location" in own and "home_location" in floating:
+            zone = floating["home_location"]["network_zone"]
+            if own["location"]["network_zone"] != zone:
+                raise _Unusable(f"the server {own['name']} is not in its network zone, {zone}")
 
     def _read(self) -> FloatingIp:
         """Return the floating IP as it is now. It may have been deleted and created again."""
@@ -153,6 +168,12 @@ class AliasAddress(CloudAddress):
 
     def _check(self, own: CloudServer, max_age_s: float) -> None:
         network_id = self._find_network(own, max_age_s)
+        card = _find_card(own, network_id)
+        if card and len({*card["alias_ips"], self._address}) > ALIASES_MAX:
+            raise _Unusable(
+                f"the server {own['name']} has {ALIASES_MAX} alias IPs, and cannot get another"
+            )
+
         fetch = self._project.list_servers
         servers = self._cache.get("servers", list[CloudServer], fetch, max_age_s)
         self._find_holder(servers, network_id)

@@ -40,12 +40,17 @@ class PrivateCard(TypedDict):
     mac_address: NotRequired[str]
 
 
+class CloudLocation(TypedDict):
+    network_zone: str
+
+
 class CloudServer(TypedDict):
     id: int
     name: str
     status: str
     public_net: PublicCard
     private_net: list[PrivateCard]
+    location: NotRequired[CloudLocation]
 
 
 class FloatingIp(TypedDict):
@@ -54,6 +59,7 @@ class FloatingIp(TypedDict):
     """An IPv4 address, or an IPv6 network."""
     server: int | None
     blocked: bool
+    home_location: NotRequired[CloudLocation]
 
 
 class CloudSubnet(TypedDict):

@@ -61,6 +61,28 @@ def test_blocked_floating_ip_is_a_fault(cloud):
         mover(cloud, FLOATING).locate()
 
 
+@pytest.mark.parametrize(
+    ("address", "server", "message"),
+    [
+        ("2001:db8:5::7", {"public_ipv6": None}, "primary IPv6 address"),
+        (FLOATING, {"zone": "us-east"}, "network zone, eu-central"),
+        (ALIAS, {"aliases": [f"10.79.0.5{number}" for number in range(5)]}, "5 alias IPs"),
+    ],
+)
+def test_address_that_this_server_cannot_take_stays_with_its_holder(
+    cloud, address, server, message
+):
+    cloud.faults.needs_unassign = True
+    floating = [cloud.add_floating_ip(ip, cloud["n2"]) for ip in (FLOATING, "2001:db8:5::/64")]
+    cloud["n2"].aliases = [ALIAS]
+    vars(cloud["n1"]).update(server)
+
+    for attempt in (HetznerMover.prove, HetznerMover.move):
+        with pytest.raises(MoverRefused, match=message):
+            attempt(mover(cloud, address))
+    assert {ip.server for ip in floating} == {cloud["n2"].id} and cloud["n2"].aliases == [ALIAS]
+
+
 def test_alias_is_moved_and_all_others_are_kept(cloud):
     cloud.faults.page_size = 1
     cloud["n1"].aliases = ["10.79.0.51"]
