@@ -1,10 +1,17 @@
-"""Translate a schedule in a crontab's syntax into systemd's calendar syntax."""
+"""Translate a schedule in a crontab's syntax into systemd's calendar syntax, and its date tests."""
 
 from __future__ import annotations
 
 import re
 from typing import Final, NamedTuple
 
+NOT_DUE: Final = 199
+"""The exit status of a script whose test of the date has failed."""
+
+_DATE_TEST: Final = re.compile(r"\s*((?:test|\[\[?)\s[^&|;\n]*\bdate\b[^&|;\n]*)&&(.*)", re.DOTALL)
+_GROUP: Final = re.compile(r"\([^()]*\)|\{[^{}]*\}")
+_END_OF_LIST: Final = re.compile(r"\|\||[;\n]|\s&(?![&>])")
+"""What follows one of these no longer depends on a preceding `&&`."""
 _NICKNAMES: Final = {
     "@hourly": "0 * * * *",
     "@daily": "0 0 * * *",
@@ -114,3 +121,17 @@ def _parse_value(word: str, field: _Field) -> int:
         return int(word)
     limits = f"{field.first} to {field.last}"
     raise ValueError(f"in the schedule, the {field.name} must be from {limits}, not {word}")
+
+
+def mark_date_tests(script: str) -> str:
+    """Return *script*, which exits with `NOT_DUE` if it begins with a test of the date that fails.
+
+    `test $(date +%u) = 6 && backup` is how a crontab says "second Saturday", and cron ignores the
+    exit status. Any other test that fails, such as one for a mount point, is a failure of the job.
+    """
+    parts = _DATE_TEST.fullmatch(script)
+    if parts is None or _END_OF_LIST.search(_GROUP.sub("", parts[2]).strip()):
+        return script
+
+    # A test that is invalid exits with 2.
+    return f"{parts[1]}|| exit $(($? == 1 ? {NOT_DUE} : 2)); {mark_date_tests(parts[2])}"

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import subprocess
+
 import pytest
 
-from pcsx.services.job.config_crontab import is_crontab, to_calendars
+from pcsx.services.job.config_crontab import NOT_DUE, is_crontab, mark_date_tests, to_calendars
 
 
 @pytest.mark.parametrize(
@@ -42,3 +44,21 @@ def test_schedule_is_translated(schedule: str, calendars: list[str]):
 def test_invalid_schedule_is_explained(schedule: str, complaint: str):
     with pytest.raises(ValueError, match=complaint):
         to_calendars(schedule)
+
+
+@pytest.mark.parametrize(
+    ("script", "status"),
+    [
+        ('[ "$(date +%u)" = 8 ] && echo backup 2>&1', NOT_DUE),
+        ("test `date +%u` -lt 8 && test $(date +%d) -gt 40 && (true; true)", NOT_DUE),
+        ('[ "$(date +%u)" -lt 8 ] && true && false', 1),
+        ('[ "$(date +%u)" -lt 8 ] && true', 0),
+        ('[ "$(date +%u)" -lt x ] && true', 2),
+        ('[ "$(date +%u)" = 8 ] && true || exit 5', 5),
+        ('[ "$(date +%u)" = 8 ] && true; exit 5', 5),
+        ("test -d /mnt/absent && true", 1),
+    ],
+)
+def test_only_a_false_test_of_the_date_skips_a_run(script, status):
+    argv = ["/bin/sh", "-c", mark_date_tests(script)]
+    assert subprocess.run(argv, capture_output=True, check=False).returncode == status

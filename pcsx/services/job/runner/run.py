@@ -15,6 +15,7 @@ from typing import Final
 
 from pcsx.common.job_runs import JobRecord, RunResult
 from pcsx.errors import PcsxError
+from pcsx.services.job.config_crontab import NOT_DUE
 from pcsx.services.job.rules import find_run
 from pcsx.services.job.runner.plan import JobPlan, read_plan, take_request
 from pcsx.services.job.runner.record import update_record
@@ -120,6 +121,8 @@ def judge_run(properties: dict[str, str], *, has_started: bool) -> tuple[RunResu
     status = properties["ExecMainStatus"]
     if properties["ExecMainCode"] in _CODES_KILLED and result in ("success", "signal", "core-dump"):
         return "failed", f"killed by signal {status}"
+    if result == "success" and status == str(NOT_DUE):
+        return "skipped", "its test of the date was false"
     if result == "success":
         return "succeeded", ""
     if result == "exit-code" and properties["ExecMainCode"] == _CODE_EXITED and status != "0":

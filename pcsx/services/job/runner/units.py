@@ -22,6 +22,7 @@ from pcsx.services.job.config import (
     timer_unit,
     with_timezone,
 )
+from pcsx.services.job.config_crontab import NOT_DUE, mark_date_tests
 from pcsx.services.job.runner.calendar import adjust_for_daylight_saving
 from pcsx.services.job.runner.plan import JobPlan, remove_plan, write_plan, write_script
 from pcsx.services.job.runner.systemd import UNIT_DIRECTORY, systemctl
@@ -48,7 +49,7 @@ def derive_plan(resource: str, job: Job, current: JobPlan | None = None) -> JobP
     node = os.environ.get("PCSX_NODE", "")
     now_s = int(time.time())
     # An upgrade can move the program, and the replacements for skipped hours run out.
-    program = (sys.executable, _ENTRY_POINT, _RUN_SCRIPT)
+    program = (sys.executable, _ENTRY_POINT, _RUN_SCRIPT, NOT_DUE)
     inputs = (job, settings, node, program, time.gmtime(now_s).tm_year)
     source = checksum_of([repr(inputs).encode()])
     if current is not None and current.source == source:
@@ -77,7 +78,7 @@ def install_units(plan: JobPlan, job: Job, record: JobRecord) -> None:
         runner_unit(resource): _describe_runner(plan),
     }
     if job.application is not None:
-        script_file = write_script(resource, job.application.argv[-1])
+        script_file = write_script(resource, mark_date_tests(job.application.argv[-1]))
         texts[plan.service] = _describe_command(resource, job.application, script_file)
 
     for name, text in texts.items():
@@ -132,6 +133,7 @@ def _describe_command(resource: str, application: Application, script_file: Path
     # Every local user can read a unit's settings, so they must not include the script.
     shell = application._replace(argv=(*application.argv[:-1], _RUN_SCRIPT))
     streams = f"StandardInput=file:{script_file}\nStandardOutput=journal\n"
+    settings = f"{streams}SuccessExitStatus={NOT_DUE}\n"
 
     tag = command_unit(resource).removeprefix("pcsx-job-").removesuffix(".service")
-    return f"{shell.unit_file}{streams}SyslogIdentifier={tag}\n[Unit]\n{_STOPS_AFTER_DAEMON}\n"
+    return f"{shell.unit_file}{settings}SyslogIdentifier={tag}\n[Unit]\n{_STOPS_AFTER_DAEMON}\n"

@@ -25,6 +25,7 @@ PLAN = JobPlan("tick", "n1", "", "tick.service", [], interval_s=60, delay_s=0, s
         ({"Result": "exit-code", "ExecMainStatus": "3"}, True, "failed"),
         ({"ExecMainCode": "2", "ExecMainStatus": "15"}, True, "failed"),
         ({"Result": "timeout"}, True, "failed"),
+        ({"ExecMainStatus": "199"}, True, "skipped"),
         ({}, False, "failed"),
         ({"ConditionResult": "no", "ConditionTimestampMonotonic": "0"}, False, "failed"),
         ({"ConditionResult": "no"}, False, "skipped"),
