@@ -52,6 +52,8 @@ class VolumeFiles:
     """How often a backup has replaced the files."""
     pending_blocks: dict[int, bytes] = field(default_factory=dict)
     kept_blocks: dict[int, bytes] = field(default_factory=dict)
+    has_original: bool = False
+    """Whether the directory had files before there was a volume."""
     run: dict[str, str] = field(default_factory=dict)
     mounts: list[str] = field(default_factory=list)
     cleanup: dict[str, str] | None = None
@@ -127,6 +129,7 @@ class Surroundings:
             "_time_limit": self._time_limit,
             "run_killable": self._run_killable,
             "move_in": self._work,
+            "has_files": lambda directory: files.has_original,
             **dict.fromkeys(_WITHOUT_EFFECT, lambda *_, **__: None),
         }
 

@@ -1,7 +1,8 @@
 """The checks before a volume is created or takes in a directory, whichever command asks for it.
 
 Moving data in stops the service and seals the directories on all nodes. So everything that the
-agent will need is checked here, while the service is still running.
+agent will need is checked here, while the service is still running. The agent itself enforces
+one rule too, for the tools whose changes are not reviewed (`decisions_founding.py`).
 """
 
 from __future__ import annotations
@@ -113,10 +114,13 @@ class _Gate:
             return
 
         for path in self._pending:
-            if self._has_files(self._source, path):
+            # The engine's volumes must not take the place of a directory that has been restored.
+            holders = [node for node in self._answers if self._has_own_files(node, path)]
+            holders = holders or [node for node in self._answers if self._has_files(node, path)]
+            if self._source in holders:
                 yield from self._check_other_data(path)
             else:
-                yield from self._check_empty_source(path)
+                yield from self._check_empty_source(path, holders)
         yield from self._check_empty_volume()
         yield from self._check_room()
         yield from self._check_nodes()
@@ -127,8 +131,10 @@ class _Gate:
         return self._answers[node].inspection["directories"][path]
 
     def _has_files(self, node: str, path: str) -> bool:
-        has_imports = bool(self._answers[node].import_bytes.get(path))
-        return has_imports or sources.has_data(self._facts(node, path)["content"])
+        return self._has_own_files(node, path) or bool(self._answers[node].import_bytes.get(path))
+
+    def _has_own_files(self, node: str, path: str) -> bool:
+        return sources.has_data(self._facts(node, path)["content"])
 
     def _find_volume_of(self, node: str, path: str) -> str:
         """Return the volume that has the data of *path*, if *node* has a copy of it."""
@@ -136,10 +142,10 @@ class _Gate:
         return sealed_for if sealed_for in self._answers[node].inspection["images"] else ""
 
     def _list_empty(self) -> list[str]:
-        """Return the directories that are not known to start with any files."""
+        """Return the directories for which the agent will wait until all nodes have answered."""
         if self._source not in self._answers:
             return list(self._pending)
-        return [path for path in self._pending if not self._has_files(self._source, path)]
+        return [path for path in self._pending if not self._has_own_files(self._source, path)]
 
     def _check_silent(self) -> Iterator[Finding]:
         # No option lets a service start empty while its data may be on a node that is away.
@@ -149,9 +155,8 @@ class _Gate:
             hint = "Try again when it is responding. If it is gone for good, remove the node."
             yield Finding.error("not-checked", node, text, hint=hint, force=force)
 
-    def _check_empty_source(self, path: str) -> Iterator[Finding]:
+    def _check_empty_source(self, path: str, holders: Sequence[str]) -> Iterator[Finding]:
         id = self._volume.id
-        holders = [node for node in self._answers if self._has_files(node, path)]
         former = {self._find_volume_of(node, path) for node in self._answers} - {""}
 
         if holders:

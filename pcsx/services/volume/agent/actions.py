@@ -26,7 +26,7 @@ from pcsx.services.ocf.kill import run_killable
 from pcsx.services.volume.decisions import DiskState
 from pcsx.services.volume.settings import PARAMETERS, VolumeSettings, is_volume_name
 
-from . import fence_peer, primary, promotion, receipts, secondary
+from . import fence_peer, founding, primary, promotion, receipts, secondary
 from .instance import RunState, VolumeInstance, connect_to_cluster, take_down
 from .kill import kill_volume
 from .mirror import Mirror, check_version, load_module
@@ -118,6 +118,7 @@ def _monitor() -> int:
     state = RunState(name)
     mirror = Mirror(name).observe()
     if not state.get(_STARTED) and not mirror.exists:
+        attempt(lambda: founding.report_when_stopped(_read_settings()))
         return NOT_RUNNING
 
     instance = VolumeInstance(_read_settings())

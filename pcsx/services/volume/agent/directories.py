@@ -17,7 +17,7 @@ from typing import Final
 
 from pcsx.services.ocf.call import ActionFailed
 from pcsx.services.volume.agent.processes import describe_process, find_writers
-from pcsx.services.volume.agent.seals import place_seal, read_seal, set_aside
+from pcsx.services.volume.agent.seals import mark_copied, place_seal, read_seal, set_aside
 from pcsx.system.files import sync
 from pcsx.system.mounts import list_mount_points
 from pcsx.system.programs import run_program
@@ -54,6 +54,7 @@ def move_in(root: str, directory: str, volume: str, owner: str = "") -> None:
         set_aside(target)
         os.rename(staged, target)
         _sync_file_system(target)
+        mark_copied(directory, volume)
 
 
 def seal(directory: str, volume: str) -> None:

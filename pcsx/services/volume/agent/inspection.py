@@ -20,7 +20,7 @@ from typing import Final, NotRequired, TypedDict
 from pcsx.services.ocf.call import ActionFailed
 from pcsx.services.ocf.files import read
 from pcsx.services.volume.agent.encryption import check_kernel
-from pcsx.services.volume.agent.seals import list_originals, read_seal
+from pcsx.services.volume.agent.seals import find_copy, list_originals, read_seal
 from pcsx.services.volume.settings import STORAGE_DIRECTORY
 from pcsx.system.programs import run_program
 from pcsx.text.json_input import json_value
@@ -80,6 +80,8 @@ class DirectoryFacts(TypedDict):
     is_directory: bool
     sealed_for: str
     originals: list[str]
+    copied_to: NotRequired[dict[str, str]]
+    """The volume that has the files of each of the originals; empty if none is known to."""
     free_bytes: int
     """The space on the file system that it is on, or would be."""
     free_inodes: NotRequired[int]
@@ -151,12 +153,14 @@ def _find_encryption_fault() -> str:
 
 
 def _describe(path: str, request: InspectionRequest, until_s: float) -> DirectoryFacts:
+    originals = list_originals(path)
     facts = DirectoryFacts(
         real_path=os.path.realpath(path),
         exists=os.path.lexists(path),
         is_directory=os.path.isdir(path),
         sealed_for=read_seal(path),
-        originals=list_originals(path),
+        originals=originals,
+        copied_to={original: find_copy(original) for original in originals},
         free_bytes=_find_free_bytes(path),
         free_inodes=os.statvfs(_find_existing(path)).f_favail,
         content=None,

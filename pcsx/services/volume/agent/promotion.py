@@ -15,7 +15,7 @@ from pcsx.services.volume.decisions import NodeView, PromotionObstacle, Promotio
 from pcsx.services.volume.integrity import IntegrityRecord
 from pcsx.services.volume.record import VolumeRecord
 
-from . import mounts, receipts
+from . import founding, mounts, receipts
 from .directories import bind, move_in, seal
 from .flushing import FLUSH_ERROR
 from .health import explain_obstacle
@@ -39,6 +39,10 @@ def promote(instance: VolumeInstance) -> None:
     plan = decisions.plan_promotion(view)
     if isinstance(plan, PromotionObstacle):
         raise ActionFailed(explain_obstacle(plan, view))
+
+    # The score can be older than a node's answer.
+    if hold := founding.check_empty_start(instance, view):
+        raise ActionFailed(hold.text)
 
     instance.state.set(PROMOTED)
     instance.state.set(FLUSH_ERROR, "")

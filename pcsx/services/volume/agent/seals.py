@@ -21,6 +21,7 @@ from pcsx.system.files import sync
 
 MARKER: Final = "DATA-IS-ON-A-PCSX-VOLUME"
 ORIGINAL_SUFFIX: Final = ".before-pcsx"
+_COPIED: Final = "user.pcsx.copied"
 _EXPLANATION: Final = """\
 The data of this directory is on the volume that the first line names. It is mounted here only on
 the node that runs the service. To see where that is, run: pcsx volume status
@@ -43,6 +44,26 @@ def read_seal(directory: str) -> str:
 def list_originals(directory: str) -> list[str]:
     """Return the directories that were set aside in favour of the volume."""
     return sorted(glob.glob(f"{glob.escape(directory)}{ORIGINAL_SUFFIX}*"))
+
+
+def mark_copied(directory: str, volume: str) -> None:
+    """Note that *directory* has been copied onto *volume*. The note survives a rename."""
+    with suppress(OSError):  # then the original is merely not offered for deletion
+        os.setxattr(directory, _COPIED, _describe_copy(directory, volume))
+
+
+def find_copy(original: str) -> str:
+    """Return the volume onto which the directory *original* was copied; empty if none is known."""
+    with suppress(OSError):
+        note = os.getxattr(original, _COPIED)
+        volume = note.decode(errors="replace").partition(" ")[0]
+        return volume if note == _describe_copy(original, volume) else ""
+    return ""
+
+
+def _describe_copy(directory: str, volume: str) -> bytes:
+    # A backup restores the attribute too, but on a directory with other files.
+    return f"{volume} {os.stat(directory).st_ino}".encode()
 
 
 def place_seal(directory: str, volume: str) -> None:

@@ -10,7 +10,7 @@ from pcsx.services.volume import decisions, verification
 from pcsx.services.volume.decisions import CopyAction, DiskState, NodeView
 from pcsx.services.volume.record import COPY_REQUEST, loss_request
 
-from . import receipts, repair
+from . import founding, receipts, repair
 from .directories import seal
 from .encryption import check_kernel
 from .health import describe_secondary
@@ -112,9 +112,13 @@ def report(instance: VolumeInstance, faults: list[str]) -> NodeView:
         faults = list(dict.fromkeys((*faults, *obstacles)))
         is_ready = not obstacles
 
+    faults = [*faults, *attempt(lambda: founding.report_files(view))]
     publish_report(instance, view, is_ready=is_ready)
     health = describe_secondary(view, faults, has_split_brain=instance.mirror.has_split_brain())
-    instance.cluster.publish_state(decisions.promotion_score(view), health)
+    if hold := founding.check_empty_start(instance, view):
+        instance.cluster.publish_state(None, health.plus(hold))
+    else:
+        instance.cluster.publish_state(decisions.promotion_score(view), health)
     return view
 
 

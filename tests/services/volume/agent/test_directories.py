@@ -14,7 +14,14 @@ import pytest
 from pcsx.services.ocf.call import ActionFailed
 from pcsx.services.volume.agent import directories
 from pcsx.services.volume.agent.directories import bind, move_in, seal
-from pcsx.services.volume.agent.seals import MARKER, list_originals, read_seal, set_immutable
+from pcsx.services.volume.agent.founding import has_files
+from pcsx.services.volume.agent.seals import (
+    MARKER,
+    find_copy,
+    list_originals,
+    read_seal,
+    set_immutable,
+)
 from tests.services.volume.agent.directories_support import directory, needs_root, root
 
 __all__ = ["directory", "root"]
@@ -97,6 +104,21 @@ def test_sealed_directory_never_replaces_the_data(directory, root):
     shutil.rmtree(root + str(directory))
     with pytest.raises(ActionFailed, match="on the volume v"):
         move_in(root, str(directory), "v")
+
+
+def test_only_the_directory_that_was_copied_counts_as_being_on_the_volume(directory, root):
+    move_in(root, str(directory), "v")
+    seal(str(directory), "v")
+    assert find_copy(f"{directory}.before-pcsx") == "v"
+
+    shutil.copytree(f"{directory}.before-pcsx", restored := f"{directory}.restored")
+    assert find_copy(restored) == ""
+
+
+def test_directory_has_files_unless_they_are_all_empty(directory):
+    assert has_files(str(directory.parent))
+    (directory / "db").write_text("")
+    assert not has_files(str(directory)) and not has_files(f"{directory}/absent")
 
 
 def test_seal_keeps_the_original_and_stops_even_root(directory):

@@ -42,6 +42,8 @@ class VolumeNodeRow(TypedDict):
     health: str
     originals: list[str] | None
     """What the node had in the directories before; null if it could not be asked."""
+    copied_originals: list[str]
+    """Those of them whose files are known to have been copied onto the volume."""
 
 
 class VerificationRow(TypedDict):
@@ -107,6 +109,12 @@ def _read_volume(run: Run, volume: ConfiguredVolume) -> VolumeRow:
         if answer is not None and not isinstance(answer, PcsxError):
             directories = answer["directories"].values()
             row["originals"] = [path for facts in directories for path in facts["originals"]]
+            row["copied_originals"] = [
+                path
+                for facts in directories
+                for path, name in facts.get("copied_to", {}).items()
+                if name == volume.name
+            ]
 
     return VolumeRow(
         id=volume.id,
@@ -151,6 +159,7 @@ def _read_node(
         resync_percent=None,
         health="",
         originals=None,
+        copied_originals=[],
     )
     if instance is None:
         row["health"] = f"not running; its copy is {'current' if row['is_current'] else 'stale'}"
@@ -180,11 +189,20 @@ def _describe_volume(row: VolumeRow) -> Iterator[str]:
     for node in row["nodes"]:
         yield f"  {node['node']}: {node['health']}"
 
+    yield from _describe_originals(row["nodes"], are_copied=True)
+    yield from _describe_originals(row["nodes"], are_copied=False)
+
+
+def _describe_originals(rows: list[VolumeNodeRow], *, are_copied: bool) -> Iterator[str]:
     nodes_by_original: dict[str, list[str]] = {}
-    for node in row["nodes"]:
-        for path in node["originals"] or ():
-            nodes_by_original.setdefault(path, []).append(node["node"])
-    if nodes_by_original:
-        yield "  Originals, which you can delete when you no longer need them:"
+    for row in rows:
+        for path in row["originals"] or ():
+            if (path in row["copied_originals"]) == are_copied:
+                nodes_by_original.setdefault(path, []).append(row["node"])
+
+    if nodes_by_original and are_copied:
+        yield "  Originals that were copied onto the volume, and can be deleted:"
+    elif nodes_by_original:
+        yield "  Files that were set aside, and may exist nowhere else:"
     for path, nodes in nodes_by_original.items():
         yield f"    {path} on {', '.join(nodes)}"
