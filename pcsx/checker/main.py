@@ -15,6 +15,7 @@ import threading
 import time
 from collections.abc import Callable
 from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -47,6 +48,7 @@ from pcsx.pe.recovery.virtual_machines import is_guest, reboot_time_ms
 from pcsx.pe.transition import REPORTED
 from pcsx.protocol import Cleanup, FailResource, GetCib, GetStatus, NextChange, Tool
 from pcsx.system.files import write_atomically
+from pcsx.system.unhealthy_ports import explain_unhealthy_port
 
 ALIVE_S: Final = 5.0
 """Maximum interval between updates of the liveness file that the agent monitors, in seconds."""
@@ -80,7 +82,10 @@ class CheckTask(NamedTuple):
 
 
 class CheckThread(threading.Thread):
-    """Runs *check* at its interval, and calls *changed* after each change of the result."""
+    """Runs *check* at its interval, and calls *changed* after each change of the result.
+
+    An attempt that passes still fails if *find_objection* returns a reason.
+    """
 
     def __init__(
         self,
@@ -88,8 +93,10 @@ class CheckThread(threading.Thread):
         changed: Callable[[], None],
         reboot_ms: int = 0,
         grace_ms: int | None = None,
+        find_objection: Callable[[], str] = str,
     ) -> None:
         super().__init__(daemon=True)
+        self._find_objection = find_objection
         self._check = check
         self._changed = changed
         delay_ms = max(0, GRACE_MIN_MS - check.start_ms) if check.can_restart else 0
@@ -107,7 +114,7 @@ class CheckThread(threading.Thread):
             started = time.monotonic()
             previous_result = self.verdict.result
             has_lock = _attempt_lock.acquire(timeout=LOCK_WAIT_S)
-            reason = attempt()
+            reason = attempt() or self._find_objection()
             if has_lock:
                 _attempt_lock.release()
             self.verdict.take(reason, int(time.monotonic() * 1000))
@@ -215,9 +222,18 @@ class Checker:
 
         for task in tasks - self._threads.keys():
             grace_ms = self._choose_grace_ms(task, work, node)
-            self._threads[task] = CheckThread(task.check, self._changed, task.reboot_ms, grace_ms)
+            self._threads[task] = CheckThread(
+                task.check, self._changed, task.reboot_ms, grace_ms, partial(self._ask_agent, task)
+            )
             self._threads[task].start()
         return cib, work
+
+    def _ask_agent(self, task: CheckTask) -> str:
+        """Return why the port of *task* does not work, if its check sees only that it is open."""
+        if task.service is None or task.check.kind not in ("tcp", "udp"):
+            return ""
+        _, port = server_of(task.check)
+        return explain_unhealthy_port(self._run_dir, task.service.resource, port)
 
     def _record_startups(self, work: WorkingSet, node: Node) -> None:
         """Note how long each service has needed to pass its check, once it does."""

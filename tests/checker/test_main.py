@@ -12,6 +12,7 @@ from pcsx.checker import main
 from pcsx.checker.verdict import choose_restart_grace_ms
 from pcsx.cib.resources.health_checks import FAILS, HOLDS, PASSED_PREFIX, configured, parse
 from pcsx.protocol import FailResource
+from pcsx.system.unhealthy_ports import UnhealthyPorts, publish_unhealthy_ports
 from tests.shell.procedures.plans_support import pairs, primitive, running
 from tests.waiting import until
 
@@ -114,3 +115,24 @@ def test_only_the_checks_that_restart_a_guest_allow_for_its_reboot(
 )
 def test_grace_after_a_restart_follows_the_last_start(options, startup_ms, grace_ms):
     assert choose_restart_grace_ms(parse(f"http://127.0.0.1/ {options}"), startup_ms) == grace_ms
+
+
+@pytest.mark.parametrize(
+    ("target", "reason"),
+    [("tcp://127.0.0.1:80", "web is ill"), ("tcp://127.0.0.1:81", ""), ("http://127.0.0.1/", "")],
+)
+def test_check_of_an_open_port_fails_if_the_agent_knows_better(
+    monkeypatch, tmp_path, target, reason
+):
+    cib = running(primitive("web", pairs("m", "meta_attributes", "pcsx-check-1", target)))
+    publish_unhealthy_ports(tmp_path, "web", [UnhealthyPorts(80, 80, "web is ill")])
+    monkeypatch.setattr(main, "attempt_of", lambda _: str)
+
+    client = SimpleNamespace(call=lambda _: {"cib": cib.to_bytes().decode()})
+    checker = main.Checker(client, "n1", tmp_path)
+    checker._sync_threads()
+    (thread,) = checker._threads.values()
+    until(lambda: thread.verdict.result, 10, "the check has run")
+    thread.is_wanted = False
+
+    assert thread.verdict.reason.partition(";")[0] == reason

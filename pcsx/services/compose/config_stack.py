@@ -14,8 +14,11 @@ from typing import Final, Literal, NamedTuple
 MountKind = Literal["volume", "bind", "anonymous", "remote", "foreign", "tmpfs", "inherited"]
 """A *remote* volume is on a file server, and needs no mirror. A *foreign* one has its own driver or
 device, and cannot get one. *inherited* stands for all mounts of the service that is its source."""
+FirewallState = Literal["intact", "repairable", "lost"]
+"""Whether Docker has its firewall rules, and if not, whether a start would restore them."""
 
-_DISPENSABLE_TARGET: Final = re.compile(r"/(var/)?(run|tmp|log|cache)(/.*)?|.*/(logs|\.?cache)/?")
+_DISPENSABLE_TARGET: Final = re.compile(r"/(var/)?(tmp|(run|log|cache)(/.*)?)|.*/(logs|\.?cache)/?")
+"""Some images keep their settings in a directory below /tmp."""
 _DISPENSABLE_SOURCE: Final = re.compile(r"/(var/)?(run(?!/media/)|log|cache)(/.*)?|.*[-_/]cache/?")
 
 
@@ -57,7 +60,7 @@ class StackService(NamedTuple):
     ports: tuple[PublishedPort, ...] = ()
     mounts: tuple[StackMount, ...] = ()
     digest: str = ""
-    """A digest of its variables and its command."""
+    """A digest of its variables and its command; empty if the variables are unknown."""
 
 
 class Stack(NamedTuple):
@@ -138,8 +141,7 @@ class StackInspection(NamedTuple):
     """The services that are running another image than their next start would use."""
     differences: tuple[StackDifference, ...] = ()
     missing: tuple[StackNeed, ...] = ()
-    firewall: Literal["intact", "repairable", "lost"] = "intact"
-    """Whether Docker has its firewall rules, and if not, whether a start would restore them."""
+    firewall: FirewallState = "intact"
 
 
 def name_anonymous_volumes(stack: Stack, images: Mapping[str, LocalImage]) -> Stack:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from functools import partial
 from itertools import pairwise
 from typing import Final
 
@@ -17,7 +18,7 @@ from pcsx.readiness.machine.service_checks import ServiceChecks, ServiceInputs
 from pcsx.readiness.start_checks import StartCheck
 from pcsx.services.compose import launchers
 from pcsx.services.compose.config import StackSettings
-from pcsx.services.compose.config_stack import Stack
+from pcsx.services.compose.config_stack import Stack, StackInspection, StackNeed
 from pcsx.services.compose.stack_facts import (
     describe_fault,
     inspect_stack,
@@ -78,10 +79,34 @@ def _unmet_by_stack(params: Mapping[str, str], node: MachineFacts) -> Iterator[U
             )
             yield Unmet(text, is_risk=True)
 
+    yield from map(partial(_describe_missing, settings.engine), inspection.missing)
+    if inspection.firewall != "intact":
+        yield _describe_firewall(inspection)
+
     # The engine would put an empty directory in the place of a missing file.
     for path in (*inspection.stack.files, *list_config_mounts(inspection.stack, node)):
         if not node.kind(path):
             yield Unmet(f"{path}, which the stack uses, does not exist", lacks=(needs.PATH, path))
+
+
+def _describe_missing(engine: str, need: StackNeed) -> Unmet:
+    text = f"the {need.kind} {need.name}, which the stack uses, does not exist"
+    if need.kind == "device":
+        return Unmet(text, lacks=(needs.PATH, need.name))
+    if need.kind == "network":
+        text += f"; create it as on the other nodes, with {engine} network create"
+    # Another stack that starts first may create it.
+    return Unmet(text, lacks=(need.kind, need.name))
+
+
+def _describe_firewall(inspection: StackInspection) -> Unmet:
+    text = "Docker has lost its firewall rules"
+    fix = "systemctl restart docker"
+    if inspection.firewall == "repairable":
+        return Unmet(f"{text}, so the stack's start must first restart it", fix, is_risk=True)
+    if inspection.is_running:
+        return Unmet(f"{text}, which cuts off the containers; drain the node", fix, is_risk=True)
+    return Unmet(f"{text}, and cannot start the stack; run {fix}")
 
 
 def _find_stack_inputs(params: Mapping[str, str], node: MachineFacts) -> ServiceInputs | None:
@@ -95,7 +120,11 @@ def _find_stack_inputs(params: Mapping[str, str], node: MachineFacts) -> Service
 
     versions = {f"image:{name}": image.digest for name, image in inspection.images.items()}
     # The variables can also come from files that Compose does not list, such as included ones.
-    versions |= {f"environment:{service.name}": service.digest for service in stack.services}
+    versions |= {
+        f"environment:{service.name}": service.digest
+        for service in stack.services
+        if service.digest
+    }
 
     # A configuration file is often mounted without `:ro`, and must not hold the stack on its node.
     config_mounts = list_config_mounts(stack, node)

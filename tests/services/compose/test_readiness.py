@@ -7,7 +7,7 @@ import pytest
 from pcsx.catalog.compose import COMPOSE_AGENT
 from pcsx.readiness.start_checks import StartCheck
 from pcsx.services import checks as agents
-from pcsx.services.compose.config_stack import StackFault, StackInspection
+from pcsx.services.compose.config_stack import StackFault, StackInspection, StackNeed
 from tests.services.compose.node_support import FILES, SHOP, fake_node
 
 STACK = StartCheck("shop", COMPOSE_AGENT, (("file", "/srv/shop/compose.yaml"),))
@@ -27,6 +27,16 @@ def test_standby_needs_the_engine_the_images_and_the_mounted_files():
     assert texts(STACK, inspection=StackInspection(StackFault("no-engine", "down"))) == ["down"]
     assert "docker pull db:1" in texts(STACK, inspection=SHOP._replace(images={}))[0]
     assert texts(STACK, files={}) == ["/srv/shop/nginx.conf, which the stack uses, does not exist"]
+
+
+def test_standby_needs_its_networks_and_dockers_firewall_rules():
+    def list_risks(**fields):
+        node = fake_node(inspection=SHOP._replace(**fields))
+        return [unmet.is_risk for unmet in agents.unmet_now(STACK, node)]
+
+    assert list_risks(missing=(StackNeed("network", "proxy"),)) == [False]
+    assert list_risks(firewall="lost") == [False]
+    assert list_risks(firewall="repairable") == [True]
 
 
 def test_service_that_runs_another_image_gets_a_warning():

@@ -144,6 +144,7 @@ def test_all_data_is_refused_with_a_mount_that_cannot_be_mirrored(kind, source):
         ("shop_logs", "/app/logs", False),
         ("shop_model-cache", "/models", False),
         ("shop_kafka-logs", "/kafka", True),
+        ("shop_accounts", "/tmp/mailserver", True),
     ],
 )
 def test_volume_for_logs_or_a_cache_needs_no_choice(source, target, is_refused):

@@ -27,12 +27,15 @@ from pcsx.services.compose.agent.containers import (
     is_running,
     list_completed,
 )
-from pcsx.services.compose.agent.engine import CannotRun, Engine, EngineError
+from pcsx.services.compose.agent.engine import Engine, EngineError
+from pcsx.services.compose.agent.firewall import repair_firewall
 from pcsx.services.compose.agent.lone_restarts import LoneRestarts, find_fatal_failure
+from pcsx.services.compose.agent.reading import CannotRun, read_stack
 from pcsx.services.compose.agent.record import (
     StackRecord,
     load_record,
     locate_file,
+    locate_run_directory,
     save_record,
     write_file,
 )
@@ -57,6 +60,7 @@ from pcsx.services.ocf.call import (
     print_exit_reason,
 )
 from pcsx.services.ocf.kill import KILL_S, run_killable
+from pcsx.system.unhealthy_ports import publish_unhealthy_ports
 
 STABLE_S: Final = 5
 """How long the containers must stay up after a new version or a crash."""
@@ -75,7 +79,7 @@ Variables = Iterable[tuple[str, str]]
 
 def start(engine: Engine, settings: StackSettings) -> None:
     """Start the containers, and wait until they are running and healthy."""
-    file, original = engine.read_file(settings)
+    file, original = read_stack(engine, settings)
     variables = file.list_variables()
     images = _require_images(engine, original)
     version = _compute_version(settings, original, images)
@@ -85,6 +89,7 @@ def start(engine: Engine, settings: StackSettings) -> None:
     # This comes first, so that a stop knows that the engine may have a start pending.
     record = StackRecord(stack, version, started_s=0)
     save_record(record)
+    repair_firewall(engine, stack)
     volumes.mirror_volumes(engine, settings, stack, os.environ.get("PCSX_NODE", ""))
 
     override = locate_file(settings.project, "override.json")
@@ -113,7 +118,7 @@ def start(engine: Engine, settings: StackSettings) -> None:
 
     _require_no_restart_policy(engine, containers)
     save_record(_update_record(record._replace(started_s=time.monotonic()), containers))
-    LoneRestarts(stack, _get_resource()).record_start(failures)
+    LoneRestarts(engine, settings, stack, _get_resource()).record_start(failures)
 
 
 def _get_resource() -> str:
@@ -211,7 +216,8 @@ def monitor(engine: Engine, settings: StackSettings) -> None:
     if failure:
         raise _report(engine, failure)
 
-    LoneRestarts(record.stack, _get_resource()).restart_failed(engine, containers, failures)
+    restarts = LoneRestarts(engine, settings, record.stack, _get_resource())
+    restarts.restart_failed(containers, failures)
 
     with suppress(OSError):  # a full /run is not the stack's failure
         save_record(_update_record(record, containers))
@@ -256,7 +262,7 @@ def _adopt(
 ) -> StackRecord:
     """Return the record for containers that somebody has created or removed by hand."""
     try:
-        _, stack = engine.read_file(settings)
+        stack = read_stack(engine, settings).stack
     except CannotRun:
         if record is None:
             raise
@@ -328,6 +334,8 @@ def _run_action(action: str) -> int:
     if action == "stop":
         if is_identified:
             stop_stack(engine, project)
+        with suppress(OSError):
+            publish_unhealthy_ports(locate_run_directory(), _get_resource(), [])
         return OK
     if action == "monitor" and is_probe():
         return probe(engine, project) if is_identified else NOT_RUNNING

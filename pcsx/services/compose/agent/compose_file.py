@@ -9,7 +9,7 @@ from __future__ import annotations
 import hashlib
 import json
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from math import ceil
 from posixpath import basename, join, normpath
 from typing import Final
@@ -68,6 +68,11 @@ class ComposeFile:
         # Docker Compose prints a file that could be read again, so it doubles each dollar sign.
         return {key: value.replace("$$", "$") for key, value in values.items()}
 
+    def read_labels(self, name: str) -> dict[str, str]:
+        """Return the labels of the service *name*; none unless its profile is enabled."""
+        labels = _section(self._services.get(name, {}).get("labels"))
+        return {key: _text(value).replace("$$", "$") for key, value in labels.items()}
+
     def list_variable_files(self) -> dict[str, list[str]]:
         """Return each service's required `env_file`s, unless Compose has merged their variables."""
         return {
@@ -124,12 +129,17 @@ class ComposeFile:
             for name, definition in self._services.items()
             if definition.get("ports") or definition.get("network_mode") == "host"
         ]
-        vital: set[str] = set()
+        return self.add_dependencies(pending) or set(self._services)
+
+    def add_dependencies(self, names: Iterable[str]) -> set[str]:
+        """Return the services *names*, and all that they depend on."""
+        pending = list(names)
+        needed: set[str] = set()
         while pending:
-            vital.add(name := pending.pop())
+            needed.add(name := pending.pop())
             dependencies = _section(self._services[name].get("depends_on")).keys()
-            pending += (dependencies & self._services.keys()) - vital
-        return vital or set(self._services)
+            pending += (dependencies & self._services.keys()) - needed
+        return needed
 
     def _read_service(self, name: str) -> StackService:
         definition = self._services[name]
@@ -249,13 +259,18 @@ class ComposeFile:
         return normpath(join(self._settings.directory, re.sub(r"^~(?=/|$)", "/root", path)))
 
 
-def default_project(settings: StackSettings, dotenv: str) -> str:
-    """Return podman-compose's name for a project whose file has none. It does not print that."""
-    names = re.findall(
+def choose_podman_project(document: object, directory: str, dotenv: str) -> str:
+    """Return podman-compose's name for a project, which it never prints; or raise `ValueError`."""
+    variables = re.findall(
         r"""(?m)^\s*(?:export\s+)?COMPOSE_PROJECT_NAME\s*=\s*["']?([^\s"']+)""", dotenv
     )
-    name = names[-1] if names else basename(settings.directory).lower()
-    return re.sub(r"[^-_a-z0-9]", "", name)
+    names = {*variables[-1:], _text(_section(document).get("name"))} - {""}
+    if len(names) > 1:
+        raise ValueError(
+            "name and COMPOSE_PROJECT_NAME differ, and the versions of podman-compose disagree on "
+            "which one counts; add project=NAME"
+        )
+    return re.sub(r"[^-_a-z0-9]", "", min(names, default=basename(directory).lower()))
 
 
 def render_override(stack: Stack, original: Stack, settings: StackSettings, version: str) -> str:

@@ -10,8 +10,6 @@ from typing import Final, NamedTuple, NotRequired, TypedDict
 from pcsx.services.compose.config_stack import StackService
 
 PROJECT_LABEL: Final = "com.docker.compose.project"
-ONE_SHOT_S: Final = 60
-"""A container that exits with 0 this soon has done its job, unless it is marked as a server."""
 EARLY_CRASH_S: Final = 10
 """A container that fails this soon has probably not found a dependency that was still starting."""
 
@@ -29,6 +27,7 @@ class _State(TypedDict):
     StartedAt: str
     FinishedAt: str
     Health: NotRequired[_Health | None]
+    StoppedByUser: NotRequired[bool]
 
 
 class _Config(TypedDict):
@@ -85,6 +84,8 @@ class StackContainer(NamedTuple):
     exit_status: int = 0
     lifetime_s: float = 0
     """How long it ran, if it has exited."""
+    was_stopped: bool = False
+    """Whether it has exited because somebody stopped it."""
     has_restart_policy: bool = False
     is_one_off: bool = False
     """Whether `compose run` has created it."""
@@ -114,6 +115,7 @@ class StackContainer(NamedTuple):
             health=(state.get("Health") or {}).get("Status", ""),
             exit_status=state["ExitCode"],
             lifetime_s=(finished - started).total_seconds(),
+            was_stopped=state.get("StoppedByUser", False),
             has_restart_policy=policy.get("Name", "") not in ("", "no"),
             is_one_off=labels.get("com.docker.compose.oneoff") == "True",
             mounts=tuple(map(_read_mount, mounts)),
@@ -181,7 +183,7 @@ class ContainerFailure(NamedTuple):
 def has_completed(container: StackContainer, service: StackService) -> bool:
     """Return whether *container* has exited because its job is done.
 
-    A server also exits with 0 when somebody stops it, so the status alone proves nothing.
+    As for Compose, that can take any time. But a server also exits with 0 when somebody stops it.
     """
     if not container.has_exited or container.exit_status != 0:
         return False
@@ -189,7 +191,7 @@ def has_completed(container: StackContainer, service: StackService) -> bool:
         return True
 
     is_server = service.restart in ("always", "unless-stopped") or service.ports
-    return not is_server and container.lifetime_s < ONE_SHOT_S
+    return not (is_server or container.was_stopped)
 
 
 def list_completed(

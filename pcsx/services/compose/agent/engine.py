@@ -1,32 +1,24 @@
-"""Call Docker or Podman, and their Compose, within a time limit."""
+"""Call Docker or Podman within a time limit."""
 
 from __future__ import annotations
 
 import hashlib
 import json
 import os
-import shutil
 import subprocess
 import tempfile
 import time
 from collections.abc import Iterable, Sequence
-from contextlib import suppress
-from pathlib import Path
-from typing import Final, NamedTuple, NotRequired, TypedDict, TypeVar
+from typing import NamedTuple, NotRequired, TypedDict, TypeVar
 
-from pcsx.services.compose.agent.compose_file import ComposeFile, default_project
 from pcsx.services.compose.agent.containers import PROJECT_LABEL, ContainerJson, StackContainer
-from pcsx.services.compose.agent.processes import is_daemon_running, kill_tree
-from pcsx.services.compose.config import DOCKER, StackSettings
-from pcsx.services.compose.config_stack import LocalImage, Stack, StackFault
-from pcsx.services.ocf.call import NOT_INSTALLED, ActionFailed
+from pcsx.services.compose.agent.processes import is_daemon_running, kill_tree, was_stopped_by_hand
+from pcsx.services.compose.config import DOCKER
+from pcsx.services.compose.config_stack import LocalImage
+from pcsx.services.ocf.call import ActionFailed
 from pcsx.text.typed_json import decode
 
 _T = TypeVar("_T")
-
-_YAML_TO_JSON: Final = (
-    "import json,sys,yaml; json.dump(yaml.safe_load(sys.stdin),sys.stdout,default=str)"
-)
 
 
 class EngineError(ActionFailed):
@@ -35,14 +27,6 @@ class EngineError(ActionFailed):
 
 class EngineTimedOut(EngineError):
     """The engine is hung, or the node is very busy."""
-
-
-class CannotRun(ActionFailed):
-    """This node cannot run the stack, but another one might."""
-
-    def __init__(self, fault: StackFault) -> None:
-        super().__init__(fault.text, NOT_INSTALLED)
-        self.fault = fault
 
 
 class EngineOutput(NamedTuple):
@@ -165,7 +149,13 @@ class Engine:
             return []
 
         entries = self._decode(list[ContainerJson], self.call("container", "inspect", *ids))
-        return sorted(map(StackContainer.parse, entries), key=lambda container: container.name)
+        containers = (self._note_stop(StackContainer.parse(entry)) for entry in entries)
+        return sorted(containers, key=lambda container: container.name)
+
+    def _note_stop(self, container: StackContainer) -> StackContainer:
+        if self.name != DOCKER or not container.has_exited:
+            return container
+        return container._replace(was_stopped=was_stopped_by_hand(container.id))
 
     def list_volumes(self, names: Iterable[str]) -> dict[str, EngineVolume]:
         """Return those of the volumes *names* that exist."""
@@ -200,80 +190,6 @@ class Engine:
         texts = (entry["Config"] or {}).get("Env") or ()
         return dict(text.partition("=")[::2] for text in texts)
 
-    def read_file(self, settings: StackSettings) -> tuple[ComposeFile, Stack]:
-        """Return the file as Compose reads it, and the stack in it, or raise `CannotRun`."""
-        for path in filter(None, (*settings.files, settings.env_file)):
-            if not os.path.isfile(path):
-                raise CannotRun(StackFault("missing-file", f"the file {path} does not exist", path))
-
-        try:
-            document = json.loads(self._print_config(settings))
-            file = ComposeFile(document, settings, _find_default_project(settings))
-            return file, file.read_stack()
-        except ValueError as error:
-            raise CannotRun(StackFault("invalid", f"in {settings.files[0]}, {error}")) from None
-
-    def list_side_services(self, settings: StackSettings, stack: Stack) -> set[str]:
-        """Return the services with a restart policy that the stack can answer without."""
-        try:
-            file = ComposeFile(json.loads(self._print_config(settings)), settings, "")
-        except (CannotRun, ValueError):
-            return set()
-
-        restarting = {service.name for service in stack.services if service.restart != "no"}
-        return restarting - file.list_vital_services()
-
-    def list_variable_files(self, settings: StackSettings) -> list[str]:
-        """Return the files that Docker Compose replaces by their variables unless told not to."""
-        if self.name != DOCKER:
-            return []
-
-        command = [*settings.command, "config", "--format", "json", "--no-interpolate"]
-        try:
-            document = json.loads(self.run(command, directory=settings.directory).out)
-        except ValueError:
-            return []  # some files are valid only with their variables, which are compared too
-        return [
-            path for path in ComposeFile(document, settings, "").list_files() if "$" not in path
-        ]
-
-    def _print_config(self, settings: StackSettings) -> str:
-        program = shutil.which(settings.command[0])
-        if program is None:
-            raise self._not_installed()
-
-        options = ["--format", "json"] if self.name == DOCKER else []
-        output = self.run([*settings.command, "config", *options], directory=settings.directory)
-        if output.status and self.name == DOCKER and self.attempt("compose", "version").status:
-            raise self._not_installed()
-        if output.status:
-            # Its message can quote a line with a password, and anybody may read the status.
-            text = f"Compose rejects the file. To see why, run {settings.shell_line('config')}"
-            raise CannotRun(StackFault("invalid", text))
-        if self.name == DOCKER:
-            return output.out
-
-        # podman-compose prints only YAML, which its own interpreter can read.
-        with open(program, errors="replace") as script:
-            interpreter = script.readline().removeprefix("#!").split()
-        if not any("python" in word for word in interpreter):
-            interpreter = ["python3"]
-        converted = self.run([*interpreter, "-c", _YAML_TO_JSON], stdin=output.out)
-        if converted.status:
-            raise CannotRun(
-                StackFault("invalid", f"{interpreter[0]} cannot convert YAML with PyYAML")
-            )
-        return converted.out
-
-    def _not_installed(self) -> CannotRun:
-        if self.name == DOCKER:
-            fault = StackFault(
-                "not-installed", "Docker Compose 2 is not installed", "docker-compose"
-            )
-        else:
-            fault = StackFault("not-installed", "podman-compose is not installed", "podman-compose")
-        return CannotRun(fault)
-
     def _decode(self, kind: type[_T], text: str) -> _T:
         try:
             return decode(kind, json.loads(text))
@@ -289,12 +205,3 @@ def _read_image(entry: _ImageJson) -> LocalImage:
     digest = hashlib.sha256(json.dumps(content).encode()).hexdigest()
     volumes = tuple(sorted(map(os.path.normpath, config.get("Volumes") or ())))
     return LocalImage(digest, volumes, entry["Id"])
-
-
-def _find_default_project(settings: StackSettings) -> str:
-    dotenv = ""
-    with suppress(OSError):
-        dotenv = Path(settings.env_file or f"{settings.directory}/.env").read_text(errors="replace")
-
-    real_file = os.path.join(os.path.realpath(settings.directory), "file")
-    return default_project(settings._replace(files=(real_file,)), dotenv)

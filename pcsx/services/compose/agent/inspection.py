@@ -14,8 +14,11 @@ from typing import Final
 from pcsx.services.compose.agent import volumes
 from pcsx.services.compose.agent.comparison import find_differences
 from pcsx.services.compose.agent.containers import StackContainer, is_running
-from pcsx.services.compose.agent.engine import CannotRun, Engine, EngineError, EngineTimedOut
+from pcsx.services.compose.agent.engine import Engine, EngineError, EngineTimedOut
+from pcsx.services.compose.agent.firewall import check_firewall
 from pcsx.services.compose.agent.masking import mask_secrets
+from pcsx.services.compose.agent.needs import list_missing
+from pcsx.services.compose.agent.reading import CannotRun, read_stack_and_files
 from pcsx.services.compose.agent.record import load_record
 from pcsx.services.compose.config import StackSettings
 from pcsx.services.compose.config_stack import (
@@ -41,10 +44,7 @@ def inspect_stack(engine: Engine, settings: StackSettings, *, measures: bool) ->
     """Return the stack's state here. For a recipe, it also *measures* and compares what exists."""
     stack = None
     try:
-        file, stack = engine.read_file(settings)
-        files = {*stack.files, *engine.list_variable_files(settings)}
-        stack = stack._replace(files=tuple(sorted(files)))
-
+        file, stack = read_stack_and_files(engine, settings)
         containers = engine.list_containers(stack.project)
         images = engine.list_images(service.image for service in stack.services)
         stack = name_anonymous_volumes(stack, images)
@@ -63,6 +63,8 @@ def inspect_stack(engine: Engine, settings: StackSettings, *, measures: bool) ->
         return inspection._replace(
             written_paths=_list_written_paths(engine, containers),
             drifted=_list_drifted(stack, images, containers),
+            missing=list_missing(engine, settings, stack, file.list_needs()),
+            firewall=check_firewall(engine, stack),
         )
     except CannotRun as error:
         return StackInspection(error.fault)

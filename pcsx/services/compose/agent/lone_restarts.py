@@ -2,7 +2,8 @@
 
 This applies to any unhealthy container, and to a worker that has exited. Their cause is often an
 outside server, so a restart or a move of the whole stack would only add an outage. The stack's own
-health check decides whether it still answers.
+health check decides whether it still answers. A check of a port cannot tell, so it is told once a
+restart has not helped the container behind that port, or one that it depends on.
 """
 
 from __future__ import annotations
@@ -16,17 +17,20 @@ from typing import Final, NamedTuple
 from pcsx.common.health import AgentHealth, critical, warning
 from pcsx.services.compose.agent.containers import ContainerFailure, StackContainer
 from pcsx.services.compose.agent.engine import Engine, EngineError
-from pcsx.services.compose.agent.record import locate_file, write_file
+from pcsx.services.compose.agent.reading import CannotRun, read_stack
+from pcsx.services.compose.agent.record import locate_file, locate_run_directory, write_file
 from pcsx.services.compose.config import StackSettings
 from pcsx.services.compose.config_stack import Stack
 from pcsx.services.ocf import tools
 from pcsx.services.ocf.call import ActionFailed
+from pcsx.system.unhealthy_ports import UnhealthyPorts, publish_unhealthy_ports
 from pcsx.text.typed_json import decode
 
 PAUSES_S: Final = (10, 20, 40, 60, 120)
 """The pause after each consecutive restart of a container. The last one repeats."""
 RECOVERED_S: Final = 30
 """A container that is working this long after its restart has recovered."""
+_ALL_PORTS: Final = (1, 65_535)
 
 
 class _Restarts(NamedTuple):
@@ -35,6 +39,7 @@ class _Restarts(NamedTuple):
     failures: int
     text: str
     last_s: float
+    service: str
 
 
 def find_fatal_failure(
@@ -42,13 +47,24 @@ def find_fatal_failure(
 ) -> ContainerFailure | None:
     """Return the first of *failures* that needs a recovery of the whole stack."""
     stopped = [failure for failure in failures if not _is_unhealthy(failure.container)]
-    side_services = engine.list_side_services(settings, stack) if stopped else set()
+    side_services = _list_side_services(engine, settings, stack) if stopped else set()
 
     for failure in stopped:
         container = failure.container
         if container is None or not container.has_exited or container.service not in side_services:
             return failure
     return None
+
+
+def _list_side_services(engine: Engine, settings: StackSettings, stack: Stack) -> set[str]:
+    """Return the services with a restart policy that the stack can answer without."""
+    try:
+        file, _ = read_stack(engine, settings)
+    except CannotRun:
+        return set()
+
+    restarting = {service.name for service in stack.services if service.restart != "no"}
+    return restarting - file.list_vital_services()
 
 
 def _is_unhealthy(container: StackContainer | None) -> bool:
@@ -58,7 +74,11 @@ def _is_unhealthy(container: StackContainer | None) -> bool:
 class LoneRestarts:
     """The containers of *stack* that have failed lately. The status shows them for *resource*."""
 
-    def __init__(self, stack: Stack, resource: str) -> None:
+    def __init__(
+        self, engine: Engine, settings: StackSettings, stack: Stack, resource: str
+    ) -> None:
+        self._engine = engine
+        self._settings = settings
         self._stack = stack
         self._resource = resource
         self._path = locate_file(stack.project, "restarts.json")
@@ -69,17 +89,14 @@ class LoneRestarts:
     def record_start(self, failures: Sequence[ContainerFailure]) -> None:
         """Begin anew after a start of the stack, which has not cured its *failures*."""
         self._restarts = {
-            failure.container.name: _Restarts(2, failure.text, time.monotonic())
-            for failure in failures
-            if failure.container is not None
+            container.name: _Restarts(2, text, time.monotonic(), container.service)
+            for text, container, _ in failures
+            if container is not None
         }
         self._publish()
 
     def restart_failed(
-        self,
-        engine: Engine,
-        containers: Sequence[StackContainer],
-        failures: Sequence[ContainerFailure],
+        self, containers: Sequence[StackContainer], failures: Sequence[ContainerFailure]
     ) -> None:
         """Restart the containers with *failures* whose pause is over, and forget recovered ones."""
         now_s = time.monotonic()
@@ -101,14 +118,17 @@ class LoneRestarts:
             last = self._restarts.get(container.name)
             count = last.failures if last else 0
             if last is None or now_s >= last.last_s + PAUSES_S[min(count, len(PAUSES_S)) - 1]:
-                self._restarts[container.name] = _Restarts(count + 1, text, now_s)
+                self._restarts[container.name] = _Restarts(
+                    count + 1, text, now_s, container.service
+                )
                 due.append(container)
 
         self._publish()
         for container in due:
-            self._restart(engine, container)
+            self._restart(container)
 
-    def _restart(self, engine: Engine, container: StackContainer) -> None:
+    def _restart(self, container: StackContainer) -> None:
+        engine = self._engine
         graces = {service.name: service.grace_s for service in self._stack.services}
         grace_s = min(graces[container.service], int(engine.remaining_s / 2))
 
@@ -126,9 +146,34 @@ class LoneRestarts:
         with suppress(OSError, ActionFailed):
             if self._restarts:
                 write_file(self._path, json.dumps(self._restarts))
+            publish_unhealthy_ports(locate_run_directory(), self._resource, self._list_ports())
             tools.publish_health(self._resource, health)
             if not self._restarts:
                 self._path.unlink()
+
+    def _list_ports(self) -> list[UnhealthyPorts]:
+        """Return the ports that depend on a container which a restart has not helped."""
+        reasons = {
+            restarts.service: restarts.text
+            for restarts in self._restarts.values()
+            if restarts.failures > 1
+        }
+        if not reasons:
+            return []
+        try:
+            file, stack = read_stack(self._engine, self._settings)
+        except CannotRun:
+            return []  # with a broken file, the stack could not start again
+
+        ports: list[UnhealthyPorts] = []
+        for service in stack.services:
+            ranges = [(port.first, port.last) for port in service.ports]
+            for name in sorted(file.add_dependencies([service.name]) & reasons.keys()):
+                ports += (
+                    UnhealthyPorts(first, last, reasons[name])
+                    for first, last in ([_ALL_PORTS] if service.uses_host_network else ranges)
+                )
+        return ports
 
 
 def _describe(restarts: _Restarts) -> AgentHealth:

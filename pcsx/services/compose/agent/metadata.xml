@@ -41,7 +41,7 @@ volumes, so another name means other volumes.</longdesc>
 <content type="string" default=""/>
 </parameter>
 <parameter name="volume_dir">
-<longdesc lang="en">The mount point of a file system that moves with the stack. The named volumes are
+<longdesc lang="en">The mount point of a file system that moves with the stack. The volumes are
 copied there at the next start, and are kept there.</longdesc>
 <shortdesc lang="en">Directory of the named volumes</shortdesc>
 <content type="string" default=""/>

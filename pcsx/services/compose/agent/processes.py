@@ -12,16 +12,30 @@ import signal
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, NotRequired, TypedDict
 
 from pcsx.services.compose.agent.containers import PROJECT_LABEL
 from pcsx.services.compose.config import DOCKER
+from pcsx.text.typed_json import decode
 
 PROC: Final = Path("/proc")
 DAEMON_SETTINGS: Final = Path("/etc/docker/daemon.json")
 
 _DOCKER_CGROUP: Final = re.compile(r"/docker[-/]([0-9a-f]{64})")
 _PODMAN_CGROUP: Final = re.compile(r"/libpod-(?:payload-)?([0-9a-f]{64})")
+
+DaemonSettings = TypedDict(
+    "DaemonSettings", {"data-root": str, "iptables": bool, "firewall-backend": str}, total=False
+)
+
+
+class _Labels(TypedDict):
+    Labels: dict[str, str] | None
+
+
+class _ContainerFile(TypedDict):
+    Config: _Labels
+    HasBeenManuallyStopped: NotRequired[bool]
 
 
 class ContainerProcesses(NamedTuple):
@@ -56,7 +70,13 @@ def find_processes(engine: str, project: str) -> ContainerProcesses:
 
 def is_daemon_running() -> bool:
     """Return whether Docker's daemon exists, and so could still act on an earlier request."""
-    return any(name == "dockerd\n" and not _is_zombie(pid) for pid, name in _read_all("comm"))
+    return find_daemon() is not None
+
+
+def find_daemon() -> int | None:
+    """Return the pid of Docker's daemon. A daemon inside of a container was started after it."""
+    pids = (pid for pid, name in _read_all("comm") if name == "dockerd\n" and not _is_zombie(pid))
+    return min(pids, default=None)
 
 
 def send_signal(pids: list[int], number: signal.Signals) -> None:
@@ -90,15 +110,30 @@ def _is_zombie(pid: int) -> bool:
     return "\nState:\tZ" in status and "\nThreads:\t1\n" in status
 
 
+def was_stopped_by_hand(id: str) -> bool:
+    """Return whether Docker has been asked to stop a container, which its API does not show."""
+    config = _read_docker_config(id)
+    return config is not None and config.get("HasBeenManuallyStopped", False)
+
+
 def _read_docker_project(id: str) -> str | None:
     """Return the project of a container from Docker's files; "" if it has none, None if unknown."""
-    root = "/var/lib/docker"
-    with suppress(OSError, ValueError):
-        root = json.loads(DAEMON_SETTINGS.read_bytes()).get("data-root") or root
+    config = _read_docker_config(id)
+    return None if config is None else (config["Config"]["Labels"] or {}).get(PROJECT_LABEL, "")
 
+
+def _read_docker_config(id: str) -> _ContainerFile | None:
+    root = read_daemon_settings().get("data-root") or "/var/lib/docker"
     try:
-        config = json.loads(Path(root, "containers", id, "config.v2.json").read_bytes())
-        labels = config["Config"]["Labels"] or {}
-    except (OSError, ValueError, KeyError):
+        text = Path(root, "containers", id, "config.v2.json").read_bytes()
+        return decode(_ContainerFile, json.loads(text))
+    except (OSError, ValueError):
         return None
-    return str(labels.get(PROJECT_LABEL, ""))
+
+
+def read_daemon_settings() -> DaemonSettings:
+    """Return what Docker's configuration file sets, which is nothing if it has none."""
+    try:
+        return decode(DaemonSettings, json.loads(DAEMON_SETTINGS.read_bytes()))
+    except (OSError, ValueError):
+        return {}

@@ -28,9 +28,13 @@ class StackRecord(NamedTuple):
     """The one-shot services that have done their job."""
 
 
+def locate_run_directory() -> Path:
+    return Path(os.environ.get("PCSX_RUN_DIR", "/run/pcsx"))
+
+
 def locate_file(project: str, suffix: str) -> Path:
     """Return the path of one of the agent's files for *project*."""
-    return Path(os.environ.get("PCSX_RUN_DIR", "/run/pcsx"), "compose", f"{project}.{suffix}")
+    return locate_run_directory() / "compose" / f"{project}.{suffix}"
 
 
 def write_file(path: Path, text: str) -> None:

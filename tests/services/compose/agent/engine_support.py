@@ -53,6 +53,10 @@ class FakeDocker:
         self.unkillable = set()
         self.foreign_users = []
         """The containers of other projects that use the volumes."""
+        self.image_volumes = {}
+        """The paths that each image declares as volumes."""
+        self.networks = set()
+        self.has_firewall_rules = True
         self.is_answering = True
         self.can_update = True
         self.now_s = 1000.0
@@ -67,7 +71,7 @@ class FakeDocker:
         monkeypatch.setenv("PCSX_NODE", "n1")
         monkeypatch.setattr(Engine, "run", self._run)
         monkeypatch.setattr("pcsx.services.ocf.tools.publish_health", self._publish_health)
-        monkeypatch.setattr("shutil.which", lambda name: name)
+        monkeypatch.setattr("shutil.which", lambda name, **_: name)
         monkeypatch.setattr("time.monotonic", lambda: self.now_s)
         monkeypatch.setattr("time.sleep", self._sleep)
         monkeypatch.setattr(processes, "PROC", root / "proc")
@@ -95,7 +99,10 @@ class FakeDocker:
                 "Name": f"/shop-{name}-1",
                 "Image": merged["image"],
                 "Config": {
-                    "Labels": {"com.docker.compose.service": name},
+                    "Labels": {
+                        "com.docker.compose.service": name,
+                        "com.docker.compose.project": "shop",
+                    },
                     "Env": [
                         f"{key}={text}" for key, text in service.get("environment", {}).items()
                     ],
@@ -103,6 +110,12 @@ class FakeDocker:
                 "HostConfig": {"RestartPolicy": {"Name": merged.get("restart", "no")}},
                 "Mounts": [],
             }
+            for mount in service.get("volumes", ()):
+                volume = self.config["volumes"].get(mount.get("source"))
+                if "source" in mount:
+                    self.mount(name, volume["name"] if volume else mount["source"], mount["target"])
+            for text in (override or {}).get(name, {}).get("volumes", ()):
+                self.mount(name, *text.split(":"))
             self._start(name)
 
     def set_state(self, name, status, exit_status=0, lifetime_s=3000, health=""):
@@ -113,6 +126,18 @@ class FakeDocker:
             "FinishedAt": f"2027-01-04T10:{lifetime_s // 60:02}:{lifetime_s % 60:02}.2Z",
             "Health": {"Status": health},
         }
+
+    def mount(self, name, source, target):
+        """Give a container the path or the volume *source*."""
+        kind = "bind" if source.startswith("/") else "volume"
+        mount = {"Type": kind, "Name": source, "Source": source, "Destination": target, "RW": True}
+        self.containers[name]["Mounts"].append(mount)
+
+    def stop_by_hand(self, name):
+        self.set_state(name, "exited")
+        config = self.root / "containers" / self.containers[name]["Id"] / "config.v2.json"
+        config.parent.mkdir(parents=True)
+        config.write_text(json.dumps({"Config": {"Labels": {}}, "HasBeenManuallyStopped": True}))
 
     def add_volume(self, name, options=None):
         directory = self.root / "volumes" / name / "_data"
@@ -131,6 +156,7 @@ class FakeDocker:
         scope = f"docker-{id}.scope" if project else f"{name}.service"
         directory = self.root / "proc" / str(pid)
         directory.mkdir()
+        (directory / "cmdline").write_text(f"{name}\0")
         (directory / "comm").write_text(f"{name}\n")
         (directory / "status").write_text(f"Name:\t{name}\nState:\tS\nThreads:\t1\n")
         (directory / "cgroup").write_text(f"0::/system.slice/{scope}\n")
@@ -173,6 +199,12 @@ class FakeDocker:
             self.set_state(name, "running", health="unhealthy" if name in self.unhealthy else "")
 
     def _run(self, argv, **_):
+        if argv[0].startswith("iptables"):
+            rules = "-N DOCKER\n-A PREROUTING -m addrtype --dst-type LOCAL -j DOCKER\n"
+            return EngineOutput(0, rules if self.has_firewall_rules else "", "")
+        if argv[0] == "systemctl":
+            self.has_firewall_rules = argv[1:] == ["restart", "--", "dockerd.service"]
+            return EngineOutput(0, "", "")
         if argv[0] not in ("docker", "podman"):
             result = subprocess.run(argv, capture_output=True, text=True, check=False)
             return EngineOutput(result.returncode, result.stdout, result.stderr)
@@ -196,12 +228,14 @@ class FakeDocker:
                 return "\n".join(self.foreign_users)
             case ["ps", *_]:
                 return "\n".join(entry["Id"] for entry in self.containers.values())
+            case ["container", "inspect", template, *_] if template.startswith("--format"):
+                return " ".join(["true"] * len(self.running) + [*self.policies])
+            case ["network", "inspect", "--", network]:
+                return "[]" if network in self.networks else None
             case ["container", "inspect", *_]:
                 return json.dumps([self.containers[name] for name in names])
             case ["image", "inspect", "--", *images]:
-                entries = [
-                    {"Id": image, "RootFS": {"Layers": [image]}, "Config": {}} for image in images
-                ]
+                entries = [*map(self._describe_image, images)]
                 return json.dumps(entries) if self.images.issuperset(images) else None
             case ["update", *_] if not self.can_update:
                 return None
@@ -213,6 +247,10 @@ class FakeDocker:
                 for name in names:
                     self._change(verb, name)
         return ""
+
+    def _describe_image(self, image):
+        volumes = {path: {} for path in self.image_volumes.get(image, ())}
+        return {"Id": image, "RootFS": {"Layers": [image]}, "Config": {"Volumes": volumes}}
 
     def _change(self, verb, name):
         if verb == "update":

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from pcsx.services.ocf.call import FAILED, NOT_INSTALLED, NOT_RUNNING, OK
+from pcsx.system.unhealthy_ports import explain_unhealthy_port
 
 MIGRATE = {"image": "db:1"}
 WORKER = {"image": "web:1", "restart": "always"}
@@ -106,7 +107,7 @@ def test_removed_container_fails_the_monitor(docker):
 
 @pytest.mark.parametrize(
     ("is_awaited", "exit_status", "lifetime_s", "result"),
-    [(True, 0, 900, OK), (False, 0, 5, OK), (False, 0, 900, FAILED), (True, 1, 5, FAILED)],
+    [(True, 0, 900, OK), (False, 0, 5, OK), (False, 0, 900, OK), (True, 1, 5, FAILED)],
 )
 def test_one_shot_container_may_exit(docker, is_awaited, exit_status, lifetime_s, result):
     docker.config["services"]["migrate"] = MIGRATE
@@ -120,6 +121,55 @@ def test_one_shot_container_may_exit(docker, is_awaited, exit_status, lifetime_s
 
     del docker.containers["migrate"]  # as `docker container prune` does
     assert docker.act("monitor") == result
+
+
+def test_server_without_a_restart_policy_that_is_stopped_by_hand_has_not_finished(docker):
+    docker.config["services"]["migrate"] = MIGRATE
+    docker.act("start")
+    docker.stop_by_hand("migrate")
+    assert docker.act("monitor") == FAILED
+
+
+@pytest.mark.parametrize(("name", "fails_port"), [("web", True), ("db", True), ("worker", False)])
+def test_port_is_unhealthy_once_a_restart_has_not_helped_a_container_behind_it(
+    docker, monkeypatch, name, fails_port
+):
+    def is_port_unhealthy():
+        return bool(explain_unhealthy_port(docker.root / "run", "shop", 80))
+
+    monkeypatch.setenv("OCF_RESOURCE_INSTANCE", "shop")
+    docker.config["services"]["worker"] = WORKER
+    docker.act("start")
+    docker.unhealthy.add(name)
+    docker.set_state(name, "running", health="unhealthy")
+
+    assert (docker.act("monitor"), is_port_unhealthy()) == (OK, False)
+    docker.now_s += 10
+    assert (docker.act("monitor"), is_port_unhealthy()) == (OK, fails_port)
+    assert (docker.act("stop"), is_port_unhealthy()) == (OK, False)
+    assert (docker.act("start"), is_port_unhealthy()) == (OK, fails_port)
+
+    docker.set_state(name, "running", health="healthy")
+    docker.now_s += 40
+    assert (docker.act("monitor"), is_port_unhealthy()) == (OK, False)
+
+
+@pytest.mark.parametrize(
+    ("other", "is_repaired"), [("none", True), ("running", False), ("always", False)]
+)
+def test_start_restores_the_firewall_rules_only_if_no_container_is_affected(
+    docker, other, is_repaired
+):
+    docker.add_process(5, "dockerd")
+    docker.has_firewall_rules = False
+    if other != "none":
+        docker.up({"web": {"restart": "no"}} if other == "running" else None)
+    if other == "always":
+        docker.set_state("web", "exited")
+        docker.set_state("db", "exited")
+
+    docker.act("start")
+    assert docker.has_firewall_rules is is_repaired
 
 
 def test_container_that_crashes_until_its_database_is_ready_is_started_again(docker):

@@ -6,8 +6,13 @@ import json
 
 import pytest
 
-from pcsx.services.compose.agent.compose_file import ComposeFile, default_project, render_override
+from pcsx.services.compose.agent.compose_file import (
+    ComposeFile,
+    choose_podman_project,
+    render_override,
+)
 from pcsx.services.compose.config import StackSettings
+from pcsx.services.compose.config_stack import LocalImage, name_anonymous_volumes
 
 SETTINGS = StackSettings.parse({"file": "/srv/My Shop/compose.yaml", "engine": "podman"})
 
@@ -29,6 +34,9 @@ def read(service, **sections):
         ("db:/data", {"external": True}, ("volume", "db", "/data", True)),
         ("db:/data", {"driver_opts": {"o": "bind", "device": "/d"}}, ("bind", "/d", "/data", True)),
         ("db:/data", {"driver_opts": {"type": "nfs"}}, ("remote", "db", "/data", True)),
+        ("db:/data", {"driver_opts": {"device": "/dev/sdb"}}, ("foreign", "db", "/data", True)),
+        ("db:/data", {"driver": "local-persist"}, ("foreign", "db", "/data", True)),
+        ("db:/data", {"driver_opts": {"type": "tmpfs"}}, ("tmpfs", "db", "/data", True)),
     ],
 )
 def test_mounts(entry, volume, expected):
@@ -67,5 +75,36 @@ def test_override_also_replaces_the_policy_under_deploy():
 
 
 def test_default_project_is_that_of_podman_compose():
-    assert default_project(SETTINGS, "") == "myshop"
-    assert default_project(SETTINGS, "A=1\nCOMPOSE_PROJECT_NAME='store'\n") == "store"
+    variable = "A=1\nCOMPOSE_PROJECT_NAME='store'\n"
+    assert choose_podman_project({}, SETTINGS.directory, "") == "myshop"
+    assert choose_podman_project({}, SETTINGS.directory, variable) == "store"
+    with pytest.raises(ValueError, match="add project="):
+        choose_podman_project({"name": "shop"}, SETTINGS.directory, variable)
+
+
+def test_needs_are_what_compose_does_not_create():
+    services = {
+        "web": {"networks": ["proxy", "own"], "volumes": ["db:/db"], "devices": ["/dev/a:/dev/b"]},
+        "vpn": {"network_mode": "container:gateway", "devices": ["vendor.com/gpu=all"]},
+    }
+    networks = {"proxy": {"external": True, "name": "edge"}, "default": {"external": True}}
+    document = {"services": services, "networks": networks, "volumes": {"db": {"external": True}}}
+
+    assert ComposeFile(document, SETTINGS, "shop").list_needs() == [
+        ("container", "gateway"),
+        ("device", "/dev/a"),
+        ("network", "edge"),
+        ("volume", "db"),
+    ]
+
+
+def test_volume_of_an_image_gets_no_name_where_something_else_is_mounted():
+    services = {
+        "app": {"image": "app", "tmpfs": "/scratch:size=1m"},
+        "cron": {"image": "app", "volumes_from": ["app:ro"]},
+    }
+    stack = ComposeFile({"services": services}, SETTINGS, "shop").read_stack()
+    named = name_anonymous_volumes(stack, {"app": LocalImage("", ("/data", "/scratch"))})
+
+    (name,) = named.volumes
+    assert name.startswith("shop_app_")

@@ -25,6 +25,21 @@ def test_existing_volume_is_copied_and_kept(docker, mirror):
     assert (docker.root / "before-pcsx/shop_orders.1/orders").read_text() == "3"
 
 
+def test_anonymous_volume_is_copied_from_its_container_and_must_stay_in_use(docker, mirror):
+    docker.image_volumes["web:1"] = ["/uploads"]
+    docker.up()
+    (docker.add_volume("f" * 64) / "photo").write_text("a cat")
+    docker.mount("web", "f" * 64, "/uploads")
+    assert [docker.act(action) for action in ("stop", "start", "monitor")] == [OK] * 3
+
+    (mount,) = docker.containers["web"]["Mounts"]
+    assert (mirror.with_name(mount["Name"]) / "photo").read_text() == "a cat"
+
+    docker.up()
+    docker.mount("web", "f" * 64, "/uploads")
+    assert docker.act("monitor") == FAILED
+
+
 def test_only_the_source_begins_the_mirror(docker, mirror, monkeypatch):
     monkeypatch.setenv("PCSX_NODE", "n2")
     assert docker.act("start") == FAILED
