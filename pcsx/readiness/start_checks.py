@@ -185,6 +185,7 @@ def _build_check(
     provided = _find_provisions(candidates, rsc, node)
     params = params_of(candidates.work, rsc, node)
     skipped = rsc.meta.get(SKIP, "").replace(",", " ").split()
+
     return StartCheck(
         rsc.base_id,
         rsc.agent,
@@ -223,6 +224,7 @@ class _Provisions(NamedTuple):
 
 def _find_provisions(candidates: Candidates, rsc: Primitive, node: Node) -> _Provisions:
     provided = _Provisions([], [], [], [], [], [])
+
     for dependency in candidates.prerequisites(rsc):
         values = params_of(candidates.work, dependency, node)
         match provided_by(dependency.agent[2]):
@@ -245,6 +247,7 @@ def _find_provisions(candidates: Candidates, rsc: Primitive, node: Node) -> _Pro
                 provided.storage.append(dependency.base_id)
             case Provides.DATA:
                 provided.providers.append(dependency.base_id)
+
     return provided
 
 

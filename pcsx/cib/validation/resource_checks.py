@@ -31,31 +31,32 @@ Other values cannot be set, not even with force.
 
 def check_resources(piece: Piece) -> Iterator[Finding]:
     for name, resource in piece.resources.items():
-        children = [child for child in resource if child.tag in RESOURCES]
+        children = [str(child.tag) for child in resource if child.tag in RESOURCES]
         match resource.tag:
             case "group":
-                if not children:
-                    yield Finding.error("group-empty", name, f"The group {name} is empty")
-                for child in children:
-                    if child.tag != "primitive":
-                        yield Finding.error(
-                            "group-member",
-                            name,
-                            f"A group cannot contain a {child.tag}",
-                        )
+                yield from _check_group(name, children)
             case "clone" | "master":
-                if len(children) != 1:
-                    yield Finding.error(
-                        "clone-child", name, f"{name} must contain exactly one primitive or group"
-                    )
-                elif children[0].tag not in ("primitive", "group"):
-                    yield Finding.error(
-                        "clone-child", name, f"A {children[0].tag} cannot be cloned"
-                    )
+                yield from _check_clone(name, children)
             case "bundle":
                 yield from _check_bundle(name, resource)
             case "primitive":
                 yield from _check_primitive(name, resource)
+
+
+def _check_group(name: str, member_kinds: list[str]) -> Iterator[Finding]:
+    if not member_kinds:
+        yield Finding.error("group-empty", name, f"The group {name} is empty")
+    for kind in member_kinds:
+        if kind != "primitive":
+            yield Finding.error("group-member", name, f"A group cannot contain a {kind}")
+
+
+def _check_clone(name: str, child_kinds: list[str]) -> Iterator[Finding]:
+    if len(child_kinds) != 1:
+        text = f"{name} must contain exactly one primitive or group"
+        yield Finding.error("clone-child", name, text)
+    elif child_kinds[0] not in ("primitive", "group"):
+        yield Finding.error("clone-child", name, f"A {child_kinds[0]} cannot be cloned")
 
 
 def _check_bundle(name: str, resource: etree._Element) -> Iterator[Finding]:

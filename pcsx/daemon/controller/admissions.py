@@ -172,6 +172,7 @@ class Admissions:
         cluster_state = self._cluster_state
         id = record.node
         is_over = cluster_state.ledger.boots.is_over(id, record.boot.counter)
+
         node_state = cluster_state.node_table.nodes.get(id)
         is_remote_back = (
             id in cluster_state.ledger.remotes.by_id
@@ -180,13 +181,14 @@ class Admissions:
             and node_state.boot != record.boot
         )
         is_back = id in cluster_state.members or is_remote_back
+
         is_obsolete = is_over or (at_rest and is_back)
         if not is_obsolete:
             self._clearing_records.discard(id)
             return []
+
         if id in self._clearing_records:
             return []
         self._clearing_records.add(id)
         by = cluster_author(cluster_state.name)
-        wall_s = now.wall_s
-        return [CommitFact(deletion_entry(id, by=by, wall_s=wall_s))]
+        return [CommitFact(deletion_entry(id, by=by, wall_s=now.wall_s))]

@@ -283,19 +283,25 @@ class MemberFencing(MemberPart):
                     effects += self.apply_solo_effects(self.pair.solo.step(effect, now), now)
                 case FenceDone(case, ok, reason, device, took_ms):
                     result = FenceResult(case, ok, reason, device, took_ms)
-                    record = self._cluster_state.ledger.fencings.get(case)
-                    if ok and (record is None or not record.verdict):
-                        self._results[case] = result
-                    effects += self._member_port.multicast(result, now)
-                    if self.silent.is_early(case):
-                        # The lost node may be the coordinator that would have to order this
-                        # message.
-                        report = dc.FenceReported(self._cluster_state.me, result)
-                        effects += self._member_port.control(report, now)
-                    if ok:
-                        effects += self._prove_by_case(result, now)
+                    effects += self._announce_result(result, now)
                 case Spawn() | LoadAgent() | Kill() | port.Note():
                     effects.append(effect)
+        return effects
+
+    def _announce_result(self, result: FenceResult, now: Now) -> list[Effect]:
+        """Report how a case of the log has ended, and keep a success until the log has it."""
+        record = self._cluster_state.ledger.fencings.get(result.case)
+        if result.ok and (record is None or not record.verdict):
+            self._results[result.case] = result
+
+        effects = list(self._member_port.multicast(result, now))
+        # The lost node may be the coordinator that would have to order that message.
+        if self.silent.is_early(result.case):
+            report = dc.FenceReported(self._cluster_state.me, result)
+            effects += self._member_port.control(report, now)
+
+        if result.ok:
+            effects += self._prove_by_case(result, now)
         return effects
 
     def _prove_by_case(self, result: FenceResult, now: Now) -> list[Effect]:

@@ -122,6 +122,8 @@ class _Checker:
         self._custom_check = os.path.join(ready_dir, check.resource)
         self._description: AgentDescription | None = None
         self._excuses = ExcuseFinder(check, node)
+
+        # The steps fill in the rest.
         self._files = [self._custom_check]
         """The files whose change makes the cached examination invalid."""
         self._existence: dict[str, str] = {}
@@ -134,6 +136,7 @@ class _Checker:
         self._used_files = dict(parameter_files(check))
         """The files for `describe_paths`, each with whether it is a program."""
         self._used_disks: list[tuple[str, str]] = []
+
         self._config_key = key
         # The instances of a clone usually have settings of their own, such as a node's address.
         self._compares_config = not check.is_clone and "files" not in check.skipped

@@ -50,14 +50,17 @@ def _read_apache(node: MachineFacts, argv: Sequence[str]) -> ServerConfig:
     def read(pattern: str) -> None:
         nonlocal tls
         for line in config.read(node, join(roots[-1], pattern)):
-            name, value, *_ = (*line.replace('"', "").removesuffix(">").split(), "", "")
-            name = name.lower()
+            words = iter(line.replace('"', "").removesuffix(">").split())
+            name = next(words, "").lower()
+            value = next(words, "")
+
             if name.startswith("<if"):
                 # Only Apache can evaluate conditions other than IfModule, so skip their ports.
                 module = re.sub(r"^mod_(.*)\.c$", r"\1_module", value)
                 conditions.append(name == "<ifmodule" and module in modules)
             elif name.startswith("</if") and conditions:
                 conditions.pop()
+
             elif name == "serverroot":
                 roots.append(value)
             elif name == "loadmodule":
@@ -66,6 +69,7 @@ def _read_apache(node: MachineFacts, argv: Sequence[str]) -> ServerConfig:
                 read(value)
             elif name == "listen" and all(conditions):
                 config.add_listener(value, any_hosts=("0.0.0.0", "::"))
+
             elif name == "<virtualhost":
                 tls = _ApacheTls()
                 hosts.append(tls)

@@ -79,8 +79,10 @@ def register(level: CommandGroup, node: CommandGroup) -> None:
     level.verb(
         "disable", usage="[NODE]...", intent=Intent.LOCAL, options={"all": "Apply to all nodes."}
     )(disable)
+
     node.verb("add", usage="[NODE] [addr=ADDRESS]...")(add)
     node.verb("rename", usage="NODE NEW_NAME")(rename_node)
+
     link = CommandGroup(
         "link", "Add, update, remove and show links on a running cluster.", default="status"
     )
@@ -89,6 +91,7 @@ def register(level: CommandGroup, node: CommandGroup) -> None:
     link.verb("remove", "delete", usage="LINK...", intent=Intent.DELETES)(link_remove)
     link.verb("status", intent=Intent.READS)(link_status)
     level.add_command(link)
+
     key = CommandGroup(
         "authkey",
         "Rotate the cluster key, or show the progress of a rotation.",
@@ -98,6 +101,7 @@ def register(level: CommandGroup, node: CommandGroup) -> None:
     key.verb("rotate")(key_rotate)
     key.verb("status", intent=Intent.READS)(key_status)
     level.add_command(key)
+
     node_key = CommandGroup("nodekey", "Rotate the identity key of one node.")
     node_key.verb("rotate", usage="[NODE]")(node_key_rotate)
     level.add_command(node_key)
