@@ -91,6 +91,9 @@ class VolumeStorm:
         self._repairs = contextlib.ExitStack()
         self._primary = ""
         self._standby = ""
+        self._invoice = ""
+        """A file that was written after the last backup or snapshot."""
+        self._invoice_digest = ""
         self.faults: dict[str, Callable[[], None]] = {
             "cut the primary": lambda: self._cut_power(self._primary),
             "cut the standby": lambda: self._cut_power(self._standby),
@@ -186,6 +189,13 @@ class VolumeStorm:
         self._serve_from(node)
 
     def _write_for_a_while(self) -> None:
+        # The database soon rewrites its last pages, which can hide that a copy has missed them.
+        self._invoice = f"{DIRECTORY}/invoice-{time.time_ns()}"
+        write = f"head -c 65536 /dev/urandom >{self._invoice} && sync {self._invoice}"
+        self._invoice_digest = self.shop.cluster.run(
+            f"{write} && md5sum {self._invoice}", self._primary
+        )
+
         for _ in range(5):
             self._wait_for_a_write(limit_s=30)
             time.sleep(1)
@@ -198,6 +208,12 @@ class VolumeStorm:
             self._drain()
             self._wait_for_a_write(limit_s=60)
             self._look_for_losses()
+
+        self._find_roles()
+        served = self.machines.run(self._primary, f"md5sum {self._invoice}", check=False).out
+        if served.split() != self._invoice_digest.split():
+            log(f"  a synced file is lost: {served.strip()}")
+            self.counts["lost"] += 1
 
     def _cut_during_resync(self) -> None:
         with self._cutting_at(RESYNC_BEGINS):
