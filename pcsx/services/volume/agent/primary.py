@@ -99,9 +99,8 @@ def _grow(instance: VolumeInstance, view: NodeView) -> None:
             return
         capacity = min(capacity, standby.capacity_bytes)
 
-    if view.mirror.disk is not DiskState.UP_TO_DATE or instance.state.get(_GROWN_TO) == str(
-        capacity
-    ):
+    has_grown = instance.state.get(_GROWN_TO) == str(capacity)
+    if has_grown or view.mirror.disk is not DiskState.UP_TO_DATE:
         return
 
     # DRBD cannot grow during a verification, which may go on for a day.
