@@ -166,6 +166,7 @@ def test_only_current_copy_is_not_served_if_it_is_older_than_the_record():
     cluster.run(MINUTE_MS)
 
     assert {PRIMARY, STANDBY} <= volumes.drbd.devices.keys()
+    assert volumes.drbd.devices[PRIMARY].state().is_standalone
     assert cluster.active(model.SERVICE) == []
     assert volumes.files[STANDBY].backing.writes > backup.backing.writes
 
