@@ -36,7 +36,6 @@ from pcsx.tools.exits import (
     DENIED,
     EXISTS,
     INVALID,
-    NO_INPUT,
     NO_SUCH,
     NO_SUCH_TEXT,
     OLD,
@@ -120,11 +119,8 @@ def cibadmin(call: ToolCall) -> ToolResult:
 
 
 def _with_file(call: ToolCall, path: str) -> ToolResult:
-    try:
-        text = call.host.read(path).decode()
-    except UnicodeDecodeError as error:
-        raise ToolError(f"cannot read the XML: {error}", NO_INPUT) from None
-    return call.rerun_with({"xml-file": None, "xml-pipe": None, "xml-text": text.lstrip("\ufeff")})
+    text = call.host.read(path).decode()
+    return call.rerun_with({"xml-file": None, "xml-pipe": None, "xml-text": text})
 
 
 def _digest(options: Arguments, *, versioned: bool) -> ToolResult:

@@ -141,7 +141,7 @@ class CallerHost(Protocol):
         """Return the state of the file, or what a client can read of the running cluster."""
 
     def read(self, path: str) -> bytes:
-        """Return the XML in a file, or on standard input for `-`."""
+        """Return the XML in a file, or on standard input for `-`, as UTF-8."""
 
     def write(self, path: str, text: str, *, mode: int = 0o644) -> None:
         """Write a file."""

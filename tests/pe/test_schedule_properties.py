@@ -29,11 +29,12 @@ _UNRECORDED_TASKS = ("cancel", "clear_failcount", "delete", "do_shutdown", "lrm_
 _PRINT_DIGEST_OF_TRANSITIONS = """
 from hashlib import sha256
 from pcsx.pe.schedule import schedule
+from pcsx.pe.transition_json import encode_transition
 from tests.pe.small import NOON
 from tests.pe.schedule_support import RICH, random_cib
 whole = sha256()
 for seed in (*range(30), *range(RICH, RICH + 10)):
-    whole.update(schedule(random_cib(seed), NOON).to_bytes())
+    whole.update(encode_transition(schedule(random_cib(seed), NOON)).encode())
 print(whole.hexdigest())
 """
 

@@ -34,6 +34,7 @@ from pcsx.tools.call import NeedsChild, NeedsDaemon, ToolCall, answer, finished
 from pcsx.tools.exits import CANNOT_CREATE, DISCONNECTED, ERROR, NO_INPUT, NO_SUCH, ToolError
 from pcsx.tools.local import launcher
 from pcsx.tools.local.files import changed_file, facts_of
+from pcsx.tools.local.launcher import xml_text
 from pcsx.tools.port import ToolFacts, ToolResult
 
 if TYPE_CHECKING:
@@ -129,8 +130,8 @@ class LocalHost:
     def read(self, path: str) -> bytes:
         """Return the XML in a file, or on standard input for `-`."""
         try:
-            return xml_of(read_bytes(path), path)
-        except Failed as error:
+            return xml_text(xml_of(read_bytes(path), path)).encode()
+        except (Failed, OSError) as error:
             raise ToolError(str(error), NO_INPUT) from None
 
     def write(self, path: str, text: str, *, mode: int = 0o644) -> None:
