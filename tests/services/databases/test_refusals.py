@@ -190,12 +190,13 @@ def test_replica_that_would_lock_clients_out_is_the_last_choice(
     monkeypatch.setattr(inspection, "differences", lambda *_: differing)
     monkeypatch.setattr(inspection, "UserSlots", lambda *_: MagicMock(maintain=AgentHealth))
     monkeypatch.setattr(actions, "check_disks", lambda _: [])
+    monkeypatch.setattr(actions, "is_probe", lambda: False)
     inspector = inspection.Inspection(stub_server(LOCKED_OUT, is_replica=True), Mock())
     agent = Mock(_is_primary=lambda: False, rebuild=Mock(is_running=lambda: False))
     agent.inspection.health.return_value = inspector._health_of(
         Mock(errors=[], pending=[]), {"listen_addresses": addresses}
     )
-    actions.Agent._report(agent, SCORE_LAGGING, AgentHealth(), is_probe=False)
+    actions.Agent._report(agent, SCORE_LAGGING, AgentHealth())
     assert agent.cluster.report.call_args.args[0] == score
 
 
