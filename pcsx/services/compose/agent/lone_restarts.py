@@ -168,11 +168,11 @@ class LoneRestarts:
         ports: list[UnhealthyPorts] = []
         for service in stack.services:
             ranges = [(port.first, port.last) for port in service.ports]
+            if service.uses_host_network:
+                ranges = [_ALL_PORTS]
+
             for name in sorted(file.add_dependencies([service.name]) & reasons.keys()):
-                ports += (
-                    UnhealthyPorts(first, last, reasons[name])
-                    for first, last in ([_ALL_PORTS] if service.uses_host_network else ranges)
-                )
+                ports += (UnhealthyPorts(first, last, reasons[name]) for first, last in ranges)
         return ports
 
 
