@@ -177,7 +177,7 @@ def test_upgraded_services_are_protected(cluster: Cluster):
 
     problems = cluster.status()["problems"]
     held = [problem["resources"] for problem in problems if problem["kind"] == "held-by-data"]
-    assert ["shop-server"] in held
+    assert sorted(held) == [["notes-server"], ["shop-server"]]
 
 
 def test_removing_the_package_lifts_the_guards(cluster: Cluster):
