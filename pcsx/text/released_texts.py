@@ -162,3 +162,7 @@ SETUP_DEFECTS: Final = {
     "root": whole(7, "the document root {path} is missing"),
     "certificate": whole(7, "the certificate {path} has expired"),
 }
+
+
+UNRECORDED_PROBE: Final = "probed without a record"
+"""A code in `Declined.why`, which no user sees."""

@@ -15,10 +15,10 @@ from pathlib import Path
 import pytest
 
 from pcsx.daemon.joining.managers import SEARCH_FAILED
-from pcsx.daemon.state.messages import UNRECORDED_PROBE
 from pcsx.text import released_texts
 from pcsx.text.released_texts import (
     PLACEHOLDER,
+    UNRECORDED_PROBE,
     Position,
     Sentence,
     fragment,

@@ -50,8 +50,8 @@ def cib(stored: Path, monkeypatch: pytest.MonkeyPatch) -> Cib:
         (name,) = (word.removeprefix("--name=") for word in words if word.startswith("--name="))
         return properties(cib).get(name, "")
 
-    for agent_class in (Cluster, SharedState):
-        monkeypatch.setattr(f"{agent_class.__module__}.call_tool", query_property)
+    for module in (Cluster.__module__, SharedState.__module__, "pcsx.services.ocf.records"):
+        monkeypatch.setattr(f"{module}.call_tool", query_property)
     return cib
 
 

@@ -48,7 +48,6 @@ from pcsx.daemon.executor.operation_log import OperationLog
 from pcsx.daemon.executor.unprobed import deleted, probes, probes_of, unprobed, unprobed_record
 from pcsx.daemon.state.make_record import record_of
 from pcsx.daemon.state.messages import (
-    UNRECORDED_PROBE,
     Acknowledged,
     AttributesChanged,
     Declined,
@@ -65,7 +64,7 @@ from pcsx.pe.probing import reprobe_scopes as scopes
 from pcsx.pe.transition import REPORTED
 from pcsx.ring.port import Note, Priority
 from pcsx.ring.transport.frames import Boot
-from pcsx.text.released_texts import REPORTED_FAILURE
+from pcsx.text.released_texts import REPORTED_FAILURE, UNRECORDED_PROBE
 from pcsx.values import INFINITY, Now, parse_bool, score_of, score_text
 
 TOOLS: Final = "#tools"

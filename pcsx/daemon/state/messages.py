@@ -25,6 +25,7 @@ from pcsx.ring.codec import Codec, Malformed
 from pcsx.ring.port import ViewId
 from pcsx.ring.services.service_messages import is_sent
 from pcsx.ring.transport.frames import Boot, ReachReason
+from pcsx.text.released_texts import UNRECORDED_PROBE
 
 Pairs = tuple[tuple[str, str], ...]
 
@@ -142,10 +143,6 @@ class OwedNotification:
     target: int
     order: ActionOrder
     after: tuple[NotifiedOperation, ...]
-
-
-UNRECORDED_PROBE: Final = "probed without a record"
-"""A code in `Declined.why`. No user sees it, and it must not change."""
 
 
 @dataclass(frozen=True, slots=True)
