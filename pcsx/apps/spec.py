@@ -6,10 +6,10 @@ once, such as a password, and `recall` finds it in the resources from then on.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from functools import cache
-from typing import Any, ClassVar, Self
+from typing import ClassVar, Self
 
 from pcsx.apps.configured import ResourceIndex
 from pcsx.apps.elements import confine_to_nodes
@@ -64,11 +64,14 @@ class RecipeSpec:
     def from_stored(cls, values: Values) -> Self:
         """Return the specification with *values* that are in use, even if `check` rejects them."""
         required = (name for name, known in cls.keys_by_name().items() if known.default is None)
-        arguments: dict[str, Any] = {}
+        arguments: dict[str, object] = {}
         for name, value in {**dict.fromkeys(required, ""), **values}.items():
             known = cls.require_key(name)
             arguments[known.field_name] = known.convert(value)
-        return cls(**arguments)
+
+        # Each subclass has other fields.
+        create: Callable[..., Self] = cls
+        return create(**arguments)
 
     @classmethod
     def require_key(cls, name: str) -> SpecKey:

@@ -57,7 +57,7 @@ class WebSite:
         """Play *story* as root would, with a new `pcsx web`."""
         cluster = self.cluster
         cluster.run(
-            "rm -f /run/web.log; systemd-run --unit=web --setenv=HOME=/root "
+            ": >/run/web.log; systemd-run --unit=web --setenv=HOME=/root "
             "--property=StandardOutput=file:/run/web.log "
             f"pcsx --json web --listen {cluster.machines.address('n1')}"
         )
