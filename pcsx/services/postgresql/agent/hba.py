@@ -138,6 +138,10 @@ def _is_role_shadowed(rules: Sequence[str], cluster_count: int, methods: Sequenc
         and {"all", "postgres", "replication"} & set(rule.databases)
         and rule.method not in methods
         # Rejecting one network is a deliberate ban, which must hold for the role too.
-        and (rule.address in _EVERY_NODE or (index < cluster_count and rule.method != "reject"))
+        and (
+            rule.address in _EVERY_NODE
+            or rule.method in _PASSWORD_METHODS  # such as `trust`, which channel binding rejects
+            or (index < cluster_count and rule.method != "reject")
+        )
         for index, rule in enumerate(parsed[:last])
     )

@@ -83,3 +83,9 @@ def test_rule_without_scram_does_not_hide_those_of_the_replication_role():
 
     assert list_first_rule(needs_scram=False).endswith("trust")
     assert list_first_rule(needs_scram=True) == hba.ACCESS[0]
+
+
+def test_file_that_trusts_a_network_does_not_hide_the_rules_of_the_replication_role():
+    text = "\n".join(["local all all peer", "host all all 10.0.0.0/8 trust", *hba.ACCESS, ""])
+    assert hba.rules_in(hba.with_block(text, [], "postgres", needs_scram=True))[0] == hba.ACCESS[0]
+    assert hba.with_block(text, [], "postgres") == text
