@@ -98,8 +98,8 @@ def test_failed_run_is_shown_dismissed_and_repeated(site: WebSite):
         await page.until("document.querySelector('.row.warning[data-id=backup]')", seconds=60)
 
         await page.click(".name[data-row=backup]")
-        await page.until_text(".runs", "failed (exit status 1)")
-        assert "The next run is at" in await page.text(".runs")
+        await page.until_text(".job-runs", "failed (exit status 1)")
+        assert "The next run is at" in await page.text(".job-runs")
         await page.press("Dismiss failed runs")
         await apply(page)
         await page.until("document.querySelector('.row.good[data-id=backup]')")
@@ -107,7 +107,7 @@ def test_failed_run_is_shown_dismissed_and_repeated(site: WebSite):
         await page.click(".name[data-row=backup]")
         await asyncio.to_thread(site.cluster.machines.everywhere, "touch /run/works")
         await site.run("pcsx job run backup --wait")
-        await page.until_text(".runs", "succeeded")
+        await page.until_text(".job-runs", "succeeded")
 
     site.administer(story)
 
@@ -120,9 +120,9 @@ def test_packaged_wall_display_shows_the_services_but_no_command(site: WebSite):
     until(lambda: "https" in cluster.run(read_link), PATIENCE_S, "there is a link")
 
     async def story(page: Browser) -> None:
-        assert f"address {NET}.82" in await page.text("#grid")
+        assert f"{NET}.82" not in await page.text("#grid")
         await page.click(".name[data-row=backup]")
-        await page.until_text(".runs", "succeeded")
+        await page.until_text(".job-runs", "succeeded")
         await page.until_text(".definition", "ocf:pcsx:job")
         assert "CANARY" not in await page.run("document.body.textContent")
         assert not await page.run("document.querySelector('.actions')")

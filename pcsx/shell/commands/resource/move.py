@@ -254,10 +254,19 @@ def _crm_sources(run: Run, id: str) -> list[str]:
 def _commit_lasting_move(run: Run, id: str, node: str, edit: Callable[[Cib], Cib]) -> None:
     from pcsx.shell.procedures.rollback import verified
 
+    def require_arrived() -> None:
+        if node not in _current_nodes(run, id):
+            raise Failed(f"'{id}' did not move to {node}", f"pcsx why {id} --on {node}")
+
     _guard_move(run, edit, node)
     with verified(run) if run.wait_s else nullcontext():
         run.change(edit, guarded=False)
         _retry_migration(run, id)
+
+        # A service that has returned by itself works, but its trial is not one to keep.
+        if node and run.confirm_s and run.verification:
+            run.verification.check_finally(require_arrived)
+
     run.warn(
         f"A move constraint has been created and the resource '{id}' may or may not move "
         "depending on other configuration",

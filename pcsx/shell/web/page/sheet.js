@@ -113,7 +113,7 @@ function drawService(overview, row, node, {plan, readOnly, isPast}) {
     const [overall, onNode] = await Promise.all([query("why", {resource}), node ? query("why", {resource, node}) : null]);
     return [...drawWhy(overall, onNode ?? overall, node), command((onNode ?? overall).command)];
   });
-  const runs = (row.service?.jobs ?? []).map((job) => lazyElement("runs", async () => {
+  const runs = (row.service?.jobs ?? []).map((job) => lazyElement("job-runs", async () => {
     const history = await query("runs", {resource: job.resource});
     if (!history.ok) throw history.error;
     return [el("h3", {}, "Runs"), ...drawRuns(job, history.data.runs)];
