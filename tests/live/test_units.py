@@ -13,6 +13,7 @@ from typing import Any
 
 import pytest
 
+from pcsx.common.start_guards import PERMITS_DIRECTORY
 from tests.live.lab import until
 from tests.rigs import RIGS
 
@@ -147,8 +148,10 @@ def test_unit_starts_by_hand_only_in_maintenance_or_after_its_deletion(node: Nod
         assert node.run("systemctl restart guarded wanting").returncode == 0
         return node.state("guarded")
 
+    # A restart by hand would race with the cluster, which may take its stop for a failure.
     node.pcsx("resource create guarded systemd:guarded --wait=30")
-    assert start_by_hand() == "active"
+    assert node.run(f"test -e {PERMITS_DIRECTORY}/guarded.service").returncode == 0
+    until(lambda: "pcsx-guard" in node.run("systemctl cat guarded").stdout, 20, "a guard")
 
     node.pcsx("resource disable guarded --wait=30")
     assert start_by_hand() == "inactive"
