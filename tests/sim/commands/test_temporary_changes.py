@@ -6,13 +6,13 @@ import io
 from contextlib import suppress
 from dataclasses import replace
 from types import SimpleNamespace
+from typing import NoReturn
 
 import pytest
 
 from pcsx.cib.edit import read
 from pcsx.daemon.state.ledger import Ledger
 from pcsx.daemon.state.timers import LEASE_MS
-from pcsx.shell.change import temporary
 from pcsx.shell.commands.maintenance import in_maintenance
 from pcsx.shell.services.postgresql.commands import restart
 from pcsx.shell.services.postgresql.commands.database import Database
@@ -30,6 +30,20 @@ EXPIRY_MS = LEASE_MS + 3000
 
 class Killed(BaseException):
     """Stands for SIGKILL."""
+
+
+def die(monkeypatch) -> NoReturn:
+    """End the running command as SIGKILL would, so that it cannot commit anything on its way out.
+
+    This replaces a method. The stub of a function would outlive the test in each module that the
+    command happens to import meanwhile.
+    """
+
+    def refuse_commit(*_args, **_options):
+        raise Killed
+
+    monkeypatch.setattr(LiveSource, "commit", refuse_commit)
+    raise Killed
 
 
 class Site:
@@ -67,11 +81,10 @@ class Site:
 
         def settle_and_die(source, wait_s):
             settle(source, wait_s)
-            raise Killed
+            die(patch)
 
         with self._monkeypatch.context() as patch, pytest.raises(Killed):
             patch.setattr(LiveSource, "settle", settle_and_die)
-            patch.setattr(temporary, "revert", lambda *_: None)
             self.run(line)
 
 
@@ -293,8 +306,7 @@ def test_postgresql_restart_removes_its_request_and_timeout(site, monkeypatch, i
     def report_restart(run, *_):
         requests.append(read.parameters(run.source.cib(), "sql")["restart"])
         if is_killed:
-            monkeypatch.setattr(temporary, "revert", lambda *_: None)
-            raise Killed
+            die(monkeypatch)
         return {requests[-1][:2]: SimpleNamespace(restarted=requests[-1], fallback_error="")}
 
     monkeypatch.setattr(restart, "await_reports", report_restart)
