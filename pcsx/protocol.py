@@ -41,6 +41,7 @@ if TYPE_CHECKING:
         CipherReply,
         ClientProcess,
         FenceHistoryReply,
+        FileAccessReply,
         LockSummary,
         NodeDescription,
         ProbeReply,
@@ -509,6 +510,12 @@ class CheckReadiness(Request["StartReport"], do="check-readiness"):
     node: str = ""
     cib: str = ""
     resources: tuple[str, ...] = ()
+
+
+class FileAccess(Request["FileAccessReply"], do="file-access", only_reads=True):
+    """The nodes' file services, and the key for the *challenge* that one of them has sent."""
+
+    challenge: str = ""
 
 
 class RunMonitors(Request[dict[str, bool]], do="run-monitors"):

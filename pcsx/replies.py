@@ -30,6 +30,20 @@ class CibReply(TypedDict):
     behind: NotRequired[bool]
 
 
+class FileServiceNode(TypedDict):
+    name: str
+    hosts: list[str]
+    port: int
+    is_online: bool
+
+
+class FileAccessReply(TypedDict):
+    me: str
+    nodes: list[FileServiceNode]
+    is_upgraded: bool
+    key: str
+
+
 class NodeDescription(TypedDict):
     """A daemon and its cluster. `setup` says where a setup that it takes part in is running."""
 

@@ -32,6 +32,8 @@ WATCHDOG_LEASES: Final = 8
 """From this level on, the log records the nodes' watchdogs, and the wait for one is shorter."""
 DATA_HOLDS: Final = 8
 """From this level on, local data holds an application, which an upgrade may have had to move."""
+FILE_SERVICE: Final = 8
+"""From this level on, every node can store an application's files and secrets."""
 
 
 def speaks(features: Range, level: int) -> bool:

@@ -6,10 +6,10 @@ It is a file in the run directory that only its owner can read, and it changes w
 from __future__ import annotations
 
 import contextlib
-import hmac
 import os
 from typing import Final
 
+from pcsx.common.file_access import derive_agent_key
 from pcsx.system.files import write_atomically
 
 NAME: Final = "agents.key"
@@ -26,7 +26,7 @@ def read(run_dir: str) -> bytes:
 
 def write(run_dir: str, cluster_key: bytes) -> None:
     """Replace the key with that of *cluster_key*. If that fails, the node has none."""
-    key = hmac.digest(cluster_key, b"pcsx agents", "sha256")
+    key = derive_agent_key(cluster_key)
     try:
         write_atomically(os.path.join(run_dir, NAME), key, is_durable=False)
     except OSError:

@@ -1,4 +1,4 @@
-"""TCP streams of length-prefixed messages, used for joining and for bulk transfers.
+"""TCP streams of length-prefixed messages, used for joining and for snapshots.
 
 This module only enforces size limits; the callers validate the data. The peer of an incoming stream
 is a stranger (unauthenticated) until `TrustStream`. Strangers have separate connection and memory
@@ -17,6 +17,7 @@ from collections.abc import Callable
 from itertools import count
 from typing import Final
 
+from pcsx.common.file_access import GREETING
 from pcsx.daemon.effects import CloseStream, OpenStream, SendStream, TrustStream
 from pcsx.daemon.events import StreamClosed, StreamData, StreamOpened
 from pcsx.daemon.joining.survey import is_numeric
@@ -50,8 +51,15 @@ class Streams:
     here.
     """
 
-    def __init__(self, feed: Feed, *, message_max: int = MAX_MESSAGE) -> None:
+    def __init__(
+        self,
+        feed: Feed,
+        *,
+        message_max: int = MAX_MESSAGE,
+        to_file_service: Callable[[int], None] = lambda _descriptor: None,
+    ) -> None:
         self._feed = feed
+        self._to_file_service = to_file_service
         self._message_max = message_max
         self._writers: dict[int, asyncio.StreamWriter] = {}
         self._strangers: dict[int, str] = {}
@@ -175,6 +183,11 @@ class Streams:
                         data = await reader.readexactly(length)
                     finally:
                         self._incoming_bytes -= reserved
+
+                # The caller now waits for an answer, so no data is left in this process's buffer.
+                if incoming and number == 1 and data == GREETING:
+                    self._to_file_service(writer.get_extra_info("socket").fileno())
+                    break
 
                 self._feed(StreamData(stream, data))
                 idle_s = IDLE_S

@@ -38,6 +38,7 @@ from pcsx.daemon.io.containers import PLACE, ContainerPipes
 from pcsx.daemon.io.direct import DirectSockets
 from pcsx.daemon.io.discovery import MdnsDiscovery
 from pcsx.daemon.io.disk import Disk
+from pcsx.daemon.io.file_service import FileServiceProcess
 from pcsx.daemon.io.frame_socket import FrameSocket
 from pcsx.daemon.io.guard_files import GuardFiles
 from pcsx.daemon.io.listener import Listener
@@ -161,7 +162,10 @@ class World:
         self._searches = Searches()
         self._readiness_work = ReadinessWork(settings.ready_dir)
         self._disk_check: asyncio.Task[None] | None = None
-        self._streams = Streams(self.feed)
+        self._file_service = FileServiceProcess(
+            settings, lambda text: log("world", text, Priority.WARNING)
+        )
+        self._streams = Streams(self.feed, to_file_service=self._file_service.hand_over)
 
         pipes = Path(settings.run_dir, PLACE)
         self._container_pipes = ContainerPipes(
@@ -264,6 +268,7 @@ class World:
             loop.add_signal_handler(number, self._on_stop_signal)
 
         await self._listener.start()
+        self._file_service.resume()
         host = self._settings.address
         port = self._settings.port
         is_late = not late_address.has_address(host)
@@ -700,6 +705,8 @@ class World:
                     await asyncio.to_thread(
                         self._state.discard_cluster, cluster, keeps_copy=keeps_copy
                     )
+                    self._file_service.stop()
+                    await asyncio.to_thread(self._file_service.erase)
                     if order.is_removed:
                         await self._delete_bootstrap_key()
                 case out.DistrustLog(_, cluster, boot):
@@ -865,6 +872,7 @@ class World:
 
     async def _close(self) -> None:
         self._units.close()
+        self._file_service.stop()
         await self._discovery.close()
         await self._listener.stop()
         await self._streams.stop()

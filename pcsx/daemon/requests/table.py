@@ -23,6 +23,7 @@ from pcsx.daemon.requests import (
     copy_search,
     event_history,
     fencing,
+    file_access,
     force_new,
     job_records,
     join_tokens,
@@ -36,7 +37,7 @@ from pcsx.daemon.requests import (
     watchdog,
     witness,
 )
-from pcsx.daemon.requests.context import Handler
+from pcsx.daemon.requests.context import Handler, reporting
 from pcsx.daemon.rights import OPEN, READ, READ_ANY, STATUS, WRITE, Right
 from pcsx.daemon.services.services import REQUESTS
 
@@ -105,6 +106,7 @@ TABLE: Final[dict[type[ask.Request], tuple[Handler, Right]]] = {
     ask.Diary: (cluster.diary, READ),
     ask.RunAgent: (agents.run, WRITE),
     ask.CheckReadiness: (readiness.check, WRITE),
+    ask.FileAccess: (reporting(file_access.grant), WRITE),
     ask.RunMonitors: (readiness.run_monitors, WRITE),
     ask.SearchCopies: (copy_search.search, WRITE),
     ask.TestAlert: (agents.test_alert, WRITE),

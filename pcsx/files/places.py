@@ -1,0 +1,35 @@
+"""Where a node keeps its stored files, and the key that encrypts them."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+from typing import Final, NamedTuple
+
+STATE_LINK: Final = "state"
+"""The link in the run directory that leads agents to the daemon's state directory."""
+
+
+class StorePlaces(NamedTuple):
+    """The paths for the daemon whose state is in *state_dir*."""
+
+    state_dir: Path
+
+    @classmethod
+    def from_environment(cls) -> StorePlaces:
+        """Return those of the daemon that has started this process."""
+        return cls(Path(find_run_dir(), STATE_LINK).resolve(strict=True))
+
+    @property
+    def root(self) -> Path:
+        """It is beside the state, which may be on a small disk of its own."""
+        return self.state_dir.with_name(f"{self.state_dir.name}-files")
+
+    @property
+    def key(self) -> Path:
+        """It is apart from the store, so that a copy of the store reveals no secret."""
+        return self.state_dir / "files.key"
+
+
+def find_run_dir() -> str:
+    return os.environ.get("PCSX_RUN_DIR", "/run/pcsx")
