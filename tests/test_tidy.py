@@ -648,6 +648,7 @@ _WRITES_A_FILE = re.compile(r"""\bwrite(_text|_bytes)?\(|\bdump\(|open\(.*'w""")
 OWN_RENAMES = {
     "pcsx.system.files": "the one atomic write",
     "pcsx.agents.bundled.config_files": "works through directory descriptors, also for links",
+    "pcsx.files.local_files": "works through directory descriptors, also for links",
     "pcsx.agents.bundled.fence_pcsx_demo": "a script that imports nothing from pcsx",
     "pcsx.agents.bundled.http": "the same",
     "pcsx.services.redis.agent.snapshot": "copies gigabytes, with a deadline",

@@ -44,7 +44,7 @@ class FileOwnership(TypedDict):
     mode: int
 
 
-class FileVersion(TypedDict):
+class SentVersion(TypedDict):
     """What is at *path* on the node that it is copied from."""
 
     path: str
@@ -59,7 +59,7 @@ class FileVersion(TypedDict):
 class FileReading(TypedDict):
     """The reply to `read`. The content of its *version* is only the requested chunk."""
 
-    version: FileVersion
+    version: SentVersion
     real_path: str
     target: str
     """The absolute target of a link that may be followed, and otherwise empty."""
@@ -171,7 +171,7 @@ def read(path: str, offset: int) -> FileReading:
     parent = directories[-1]
     status = _status(parent, name) if len(directories) > len(names) else None
 
-    version = FileVersion(path=path, kind="absent", ownership=None, parents=[], content="")
+    version = SentVersion(path=path, kind="absent", ownership=None, parents=[], content="")
     real_path = _real_path(directories, names, name)
     reading = FileReading(version=version, real_path=real_path, target="", size=0, stamp="")
     if status is None:
@@ -239,7 +239,7 @@ def _ownership(status: os.stat_result) -> FileOwnership | None:
 # --- writing --------------------------------------------------------------------------------------
 
 
-def preview(version: FileVersion) -> FileWriting:
+def preview(version: SentVersion) -> FileWriting:
     """Return what `write` would do, or raise what it would."""
     names, name = _split(version["path"])
     directories = _descend(names)
@@ -260,7 +260,7 @@ def preview(version: FileVersion) -> FileWriting:
     return FileWriting(effect=effect, real_path=real_path)
 
 
-def write(version: FileVersion, backup_directory: str) -> FileWriting:
+def write(version: SentVersion, backup_directory: str) -> FileWriting:
     """Put *version* in place, after saving what is there below *backup_directory*."""
     writing = preview(version)
     if writing["effect"] == "none":
@@ -285,7 +285,7 @@ def write(version: FileVersion, backup_directory: str) -> FileWriting:
 
 
 def _is_same(
-    directory: _Directory, name: str, status: os.stat_result, version: FileVersion
+    directory: _Directory, name: str, status: os.stat_result, version: SentVersion
 ) -> bool:
     wanted = base64.b64decode(version["content"])
     if stat.S_ISLNK(status.st_mode):
@@ -324,7 +324,7 @@ def _create_directory(parent: _Directory, name: str, ownership: FileOwnership | 
     return directory._replace(is_trusted=False)
 
 
-def _replace(directory: _Directory, name: str, version: FileVersion) -> None:
+def _replace(directory: _Directory, name: str, version: SentVersion) -> None:
     """Write *version* under another name, and rename it, so that no reader sees a part of it."""
     uid, gid, mode = _resolve(version["ownership"])
     content = base64.b64decode(version["content"])

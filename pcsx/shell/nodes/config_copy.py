@@ -11,7 +11,7 @@ import json
 from collections.abc import Callable, Iterator, Sequence
 from typing import Final, NamedTuple, TypeVar
 
-from pcsx.agents.bundled.config_files import FileEffect, FileReading, FileVersion, FileWriting
+from pcsx.agents.bundled.config_files import FileEffect, FileReading, FileWriting, SentVersion
 from pcsx.client import Client
 from pcsx.errors import Failed
 from pcsx.protocol import RunAgent
@@ -35,7 +35,7 @@ class PlannedCopy(NamedTuple):
 
     node: str
     effect: FileEffect
-    version: FileVersion
+    version: SentVersion
 
     @property
     def path(self) -> str:
