@@ -21,7 +21,8 @@ _pcsx_words() {
         'alert recipient update') printf '%s\n' 'value=' 'description=' 'options' 'meta' ;;
         'alert test') printf '%s\n' 'node=' ;;
         'alert update') printf '%s\n' 'path=' 'description=' 'options' 'meta' ;;
-        'app') printf '%s\n' 'export' 'history' 'rollback' 'set' ;;
+        'app') printf '%s\n' 'exec' 'export' 'history' 'rollback' 'secret' 'set' ;;
+        'app secret') printf '%s\n' 'delete' 'list' 'set' ;;
         'booth') printf '%s\n' 'config' 'create' 'delete' 'destroy' 'setup' 'ticket' ;;
         'booth create') printf '%s\n' 'ip' ;;
         'booth setup') printf '%s\n' 'sites' 'arbitrators' ;;
@@ -277,6 +278,7 @@ _pcsx_options() {
         'group send') printf '%s\n' '--safe' ;;
         'history') printf '%s\n' '--all' '--changes' '--since=' '--limit=' ;;
         'install-unit') printf '%s\n' '--remove' '--root=' '--restart' '--now' '--force' ;;
+        'logs') printf '%s\n' '--follow' ;;
         'maintenance off') printf '%s\n' '--node=' '--resource=' ;;
         'maintenance on') printf '%s\n' '--for=' '--node=' '--resource=' ;;
         'metrics') printf '%s\n' '--listen=' '--checks=' '--output=' ;;
@@ -670,9 +672,14 @@ _pcsx_is() {
         'alert test') printf '%s\n' open ;;
         'alert update') printf '%s\n' open ;;
         'app') printf '%s\n' closed ;;
+        'app exec') printf '%s\n' open ;;
         'app export') printf '%s\n' open ;;
         'app history') printf '%s\n' open ;;
         'app rollback') printf '%s\n' open ;;
+        'app secret') printf '%s\n' closed ;;
+        'app secret delete') printf '%s\n' open ;;
+        'app secret list') printf '%s\n' open ;;
+        'app secret set') printf '%s\n' open ;;
         'app set') printf '%s\n' open ;;
         'apply') printf '%s\n' open ;;
         'booth') printf '%s\n' open ;;

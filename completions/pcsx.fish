@@ -42,7 +42,9 @@ function __pcsx_words
         case 'alert update'
             printf '%s\n' 'path=' 'description=' 'options' 'meta'
         case 'app'
-            printf '%s\n' 'export	Print the TOML file that defines these services, or all of them.' 'history	List the last ten revisions of a service, each with the values that it changed.' 'rollback	Return a service to its previous revision, or to the one with this number.' 'set	Change some values of a service, and keep the others.'
+            printf '%s\n' 'exec	Run a command where an application\'s data is, as its user and with its environment.' 'export	Print the TOML file that defines these services, or all of them.' 'history	List the last ten revisions of a service, each with the values that it changed.' 'rollback	Return a service to its previous revision, or to the one with this number.' 'secret	Store, list and delete an application\'s secrets.' 'set	Change some values of a service, and keep the others.'
+        case 'app secret'
+            printf '%s\n' 'delete	Delete a secret that the application no longer uses.' 'list	List the names of an application\'s secrets, and whether it uses them.' 'set	Store the value from standard input as a secret.'
         case 'booth'
             printf '%s\n' 'config	Show booth\'s configuration on this node.' 'create	Create a group with a virtual IP and the booth service.' 'delete	Delete the resources that run booth.' 'destroy	Remove booth\'s files from this node.' 'setup	Create a booth configuration and key.' 'ticket	Add and remove tickets in booth\'s configuration.'
         case 'booth create'
@@ -548,6 +550,8 @@ function __pcsx_options
             printf '%s\n' '--all	Show all event types, even with --json or when the output is piped.' '--changes	Show only configuration changes.' '--since=	Show events since TIME, such as 2h, 18:30, today or 2026-12-24T18:30.' '--limit=	Show at most N entries.'
         case 'install-unit'
             printf '%s\n' '--remove	Stop the daemon and remove the installed files.' '--root=	Install under DIR, for building an image.' '--restart	Restart the daemon if it is running, but do not install anything.' '--now	Also start the daemon, now and at every boot.' '--force	Allow a downgrade, or a removal that is refused.'
+        case 'logs'
+            printf '%s\n' '--follow	Keep printing new lines, also after a failover.'
         case 'maintenance off'
             printf '%s\n' '--node=	Apply only to the specified node.' '--resource=	Apply only to the specified resource.'
         case 'maintenance on'
@@ -1324,11 +1328,21 @@ function __pcsx_is
             printf '%s\n' open
         case 'app'
             printf '%s\n' closed
+        case 'app exec'
+            printf '%s\n' open
         case 'app export'
             printf '%s\n' open
         case 'app history'
             printf '%s\n' open
         case 'app rollback'
+            printf '%s\n' open
+        case 'app secret'
+            printf '%s\n' closed
+        case 'app secret delete'
+            printf '%s\n' open
+        case 'app secret list'
+            printf '%s\n' open
+        case 'app secret set'
             printf '%s\n' open
         case 'app set'
             printf '%s\n' open

@@ -41,6 +41,7 @@ class FileAccessReply(TypedDict):
     me: str
     nodes: list[FileServiceNode]
     is_upgraded: bool
+    config_version: str
     key: str
 
 

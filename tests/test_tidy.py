@@ -67,7 +67,7 @@ WITH_IO = (
     "pcsx.daemon.main",
     "pcsx.daemon.io",
 )
-SERVICE_FILES_WITH_IO = ("agent", "adapter", "probe", "runner")
+SERVICE_FILES_WITH_IO = ("agent", "adapter", "probe", "runner", "server")
 """By the first word of the name of a file or folder in a service's folder."""
 
 FLOORS = (
@@ -425,6 +425,7 @@ def test_only_its_methods_change_a_run():
 COMMITTERS = {
     "shell.core.run._commit": "commits a `Review`",
     "shell.change.temporary.commit_step": "reverts and procedures' records must never be refused",
+    "shell.services.app.failed_trial.roll_back": "the cluster's own rollback must never be refused",
     "shell.install.restarting._commit": "an upgrade's own mark",
     "shell.commands.cluster.document.cib_upgrade": "writes an unchanged configuration to a file",
     "shell.compat.host._execute": "Pacemaker's tools on a file",
@@ -486,6 +487,9 @@ NAMING_AN_AGENT = {
 }
 """The only modules outside a service's folder that may compare with, or use, its agent's name."""
 IMPORTING_A_SERVICE = {
+    "pcsx.services.deployment.requests": "recipes send files, which are a deployment's",
+    "pcsx.shell.services.app.following": "`pcsx logs --follow`",
+    "pcsx.services.deployment.server.main": "the file service runs it",
     "pcsx.shell.services.hetzner.commands.membership": "setup, join and removal keep server IDs",
     "pcsx.services.job.config": "the logs and the comparison of files need the units of a job",
     "pcsx.services.job.swapping": "a command that a job runs records its stop of the service",

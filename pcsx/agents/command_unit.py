@@ -27,6 +27,11 @@ def unit_name(resource: str) -> str:
     return f"{UNIT_PREFIX}{name}{suffix}.service"
 
 
+def hook_unit_name(app: str) -> str:
+    """Return the name of the unit that runs the migration or the reload of *app*."""
+    return unit_name(app).replace(UNIT_PREFIX, "pcsx-hook-", 1)
+
+
 class Application(NamedTuple):
     """A program with its arguments, and how it is run."""
 

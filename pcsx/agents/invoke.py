@@ -30,6 +30,7 @@ from pcsx.agents.types import (
     UnitTask,
 )
 from pcsx.catalog.tables import COMMAND_AGENTS, KILL_PARAMETERS, KILLABLE_AGENTS
+from pcsx.common import app_environment
 from pcsx.common.fence_kinds import is_plugin, is_sbd
 from pcsx.common.lean import dataclass
 from pcsx.common.locales import untranslated
@@ -171,12 +172,18 @@ def invocation_of(
         secrets = _secrets(call, host)
         env.update(_ocf_environment(call, host))
         if call.agent in COMMAND_AGENTS and not secrets:
-            unit = _application_task(call)
+            unit = _application_task(call, host)
     elif call.agent[0] in ("systemd", "service"):
         env["PCSX_INIT_DIR"] = host.init_dir
         env["PCSX_TIMEOUT_MS"] = str(call.timeout_ms)
         script = f"{host.init_dir}/{call.agent[2]}" if call.agent[0] == "service" else ""
-        unit = UnitTask(unit_of(call.agent[2]), call.task, script, is_kill=call.is_kill)
+        unit = UnitTask(
+            unit_of(call.agent[2]),
+            call.task,
+            script,
+            is_kill=call.is_kill,
+            settings=_list_unit_settings(call, host),
+        )
 
     hidden = hidden_values(dict(call.params), host, metadata)
     return Invocation(
@@ -190,7 +197,7 @@ def invocation_of(
     )
 
 
-def _application_task(call: Call) -> UnitTask | None:
+def _application_task(call: Call, host: Host) -> UnitTask | None:
     """Return the task for the unit of an application; None if the agent itself has to run."""
     if call.task in ("stop", "monitor"):
         return UnitTask(unit_name(call.resource), call.task, is_kill=call.is_kill)
@@ -200,7 +207,17 @@ def _application_task(call: Call) -> UnitTask | None:
         definition = Application.parse(dict(call.params)).unit_file
     except ValueError:
         return None  # the agent reports it
-    return UnitTask(unit_name(call.resource), call.task, definition=definition)
+    return UnitTask(
+        unit_name(call.resource),
+        call.task,
+        definition=definition,
+        settings=_list_unit_settings(call, host),
+    )
+
+
+def _list_unit_settings(call: Call, host: Host) -> tuple[str, ...]:
+    meta = _complete_meta(call, host).get(app_environment.META.replace("-", "_"), "")
+    return tuple(app_environment.list_unit_settings(meta, host.run_dir))
 
 
 def unit_of_resource(agent: tuple[str, str, str], resource: str) -> str:

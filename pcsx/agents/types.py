@@ -21,6 +21,8 @@ class UnitTask:
     script: str = ""
     definition: str = ""
     is_kill: bool = False
+    settings: tuple[str, ...] = ()
+    """For a start, further lines for the section `[Service]`."""
 
 
 @dataclass(frozen=True, slots=True)

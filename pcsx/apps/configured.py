@@ -143,6 +143,27 @@ class ResourceIndex:
         write_pair(self._elements[id], META, name, value)
         self.mark_edited(self._elements[id])
 
+    def remove_meta(self, id: str, name: str) -> None:
+        write_pair(self._elements[id], META, name, None)
+
+    def set_property(self, set_id: str, name: str, value: str | None) -> None:
+        """Set the cluster property *name* in the set *set_id*; None removes it."""
+        section = self.root.find("crm_config") or self.root.add("crm_config")
+        block = next((child for child in section.children if child.id == set_id), None)
+        block = block or section.add("cluster_property_set", id=set_id)
+
+        pair = next((child for child in block.children if child.get("name") == name), None)
+        if value is None:
+            block.children = [child for child in block.children if child is not pair]
+        elif pair is None:
+            block.add("nvpair", name=name, value=value)
+        else:
+            pair.attributes["value"] = value
+
+        if not block.children:
+            section.children.remove(block)
+        self.mark_edited(block)
+
     def mark_edited(self, element: Element) -> None:
         """Note that *element* may have new parts, which have no id yet."""
         self._edited.append(element)

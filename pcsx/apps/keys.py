@@ -3,15 +3,41 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import field, fields
 from typing import Any, Final, NamedTuple, get_type_hints
 
 from pcsx.errors import Finding, Refused
+from pcsx.text.assignments import format_assignments, parse_assignments
 from pcsx.text.listing import listed
 from pcsx.text.redact import HIDDEN, masked, secrets_in, unmasked
 
-Value = str | int | tuple[str, ...]
+
+class Table(Mapping[str, str]):
+    """The value of a key such as `env`. On a command line, it is `NAME=VALUE` words."""
+
+    def __init__(self, entries: Mapping[str, str] | None = None) -> None:
+        self._entries = dict(sorted((entries or {}).items()))
+
+    def __getitem__(self, name: str) -> str:
+        return self._entries[name]
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._entries)
+
+    def __len__(self) -> int:
+        return len(self._entries)
+
+    def __hash__(self) -> int:
+        return hash(tuple(self._entries.items()))
+
+    def __str__(self) -> str:
+        return format_assignments(self)
+
+
+Value = str | int | tuple[str, ...] | Table
+PlainValue = str | int | list[str] | dict[str, str]
+"""A value as JSON and TOML have it."""
 Values = Mapping[str, Value]
 """Values by key, as a file has them."""
 Texts = Mapping[str, str]
@@ -29,6 +55,7 @@ _TYPE_NAMES: Final[Mapping[object, str]] = {
     int: "a whole number",
     int | str: "a whole number or a string",
     _LIST: "a string or a list of strings",
+    Table: 'a table of strings, such as { NAME = "value" }',
 }
 
 
@@ -40,6 +67,27 @@ def key(
     *pattern* allows more than the safe characters.
     """
     return field(default=default, metadata={"key": (text, pattern, choices)})
+
+
+def resolved_key(default: Value) -> Any:
+    """Declare a field that pcsx sets, and stores with each revision so that a rollback finds it."""
+    return key("", default, pattern=ANY_TEXT)
+
+
+def from_plain(value: PlainValue) -> Value:
+    if isinstance(value, dict):
+        return Table(value)
+    return tuple(value) if isinstance(value, list) else value
+
+
+def to_plain(values: Values) -> dict[str, PlainValue]:
+    plain: dict[str, PlainValue] = {}
+    for name, value in values.items():
+        if isinstance(value, Table):
+            plain[name] = dict(value)
+        else:
+            plain[name] = list(value) if isinstance(value, tuple) else value
+    return plain
 
 
 def invalid_value(name: str, text: str, hint: str = "") -> Refused:
@@ -54,17 +102,28 @@ def text_of(value: Value) -> str:
 
 def mask_secrets(values: Values) -> Values:
     """Return *values* with asterisks in place of passwords and tokens."""
-    return {
-        name: masked(name, value) if isinstance(value, str) else value
-        for name, value in values.items()
-    }
+    return {name: _mask(name, value) for name, value in values.items()}
+
+
+def _mask(name: str, value: Value) -> Value:
+    if isinstance(value, Table):
+        # Its names are those of variables, or else paths, which say nothing of their values.
+        return Table(
+            {key: text if "/" in key else masked(key, text) for key, text in value.items()}
+        )
+    # The key `secrets` has only names.
+    return masked(name, value) if isinstance(value, str) and name != "secrets" else value
 
 
 def with_secrets_of(present: Values, values: Values) -> Values:
     """Return *values* with the *present* secrets where they are masked, or raise `Refused`."""
     restored = dict(values)
     for name, value in values.items():
-        if isinstance(value, str) and HIDDEN in secrets_in(name, value):
+        if isinstance(value, Table):
+            former = present.get(name)
+            entries = with_secrets_of(former if isinstance(former, Table) else {}, value)
+            restored[name] = Table({key: text_of(text) for key, text in entries.items()})
+        elif isinstance(value, str) and HIDDEN in secrets_in(name, value):
             text = unmasked(name, value, text_of(present.get(name, "")))
             if text is None:
                 hint = "Enter the actual value, or use pcsx app export --show-secrets."
@@ -84,8 +143,17 @@ class SpecKey(NamedTuple):
     pattern: str
     choices: tuple[str, ...]
 
+    @property
+    def is_resolved(self) -> bool:
+        return not self.text
+
     def parse(self, text: str) -> Value:
         """Return the value that a file would have for the command line's *text*."""
+        if self.type is Table:
+            try:
+                return Table(parse_assignments(text))
+            except ValueError as error:
+                raise invalid_value(self.name, f"{self.name} is invalid ({error})") from None
         if self.type == _LIST and "," in text:
             return tuple(filter(None, text.split(",")))
         if self.type in (int, int | str) and re.fullmatch("[0-9]{1,18}", text):
@@ -94,7 +162,12 @@ class SpecKey(NamedTuple):
 
     def convert(self, value: object) -> Value:
         """Return *value* as its field's type, or raise `Refused`."""
-        if isinstance(value, str) and self.type is not int:
+        # A number, as in `WORKERS = 4`, has only one spelling as a text.
+        is_table = isinstance(value, Table) and {*map(type, value.values())} <= {str, int}
+        if isinstance(value, Table) and is_table and self.type is Table:
+            return Table({name: str(entry) for name, entry in value.items()})
+
+        if isinstance(value, str) and self.type not in (int, Table):
             return tuple(filter(None, value.split(","))) if self.type == _LIST else value
 
         # An exact match, because Python counts `True` as an integer.

@@ -10,10 +10,10 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from typing import Final, NamedTuple, TypedDict
+from typing import Final, NamedTuple, NotRequired, TypedDict
 
 from pcsx.apps.configured import ResourceIndex
-from pcsx.apps.keys import Value, Values, invalid_value
+from pcsx.apps.keys import PlainValue, Value, Values, from_plain, invalid_value, to_plain
 from pcsx.cib.properties.options import REVISIONS
 from pcsx.errors import Failed
 from pcsx.text.json_input import json_value
@@ -26,6 +26,16 @@ _BYTES_MAX: Final = 48_000
 """Release 0.7.0 passes the attribute to agents, in a variable that Linux limits to 128 KiB."""
 
 
+class RevisionTrial(TypedDict):
+    """What the cluster needs to judge a revision (`trials.py`)."""
+
+    id: str
+    fallback: int
+    """The number of the last revision that worked."""
+    failures: list[str]
+    """The ids of the service's failures from before."""
+
+
 class Revision(NamedTuple):
     """The *values* that the user chose, and the defaults that were *detected* on the nodes."""
 
@@ -34,6 +44,9 @@ class Revision(NamedTuple):
     cause: str
     values: Values
     detected: Values
+    trial: RevisionTrial | None = None
+    failure: str = ""
+    """Why its trial has failed."""
 
 
 class ServiceHistory(NamedTuple):
@@ -52,8 +65,10 @@ class _RevisionJson(TypedDict):
     number: int
     time: str
     cause: str
-    values: dict[str, str | int | list[str]]
-    detected: dict[str, str | int | list[str]]
+    values: dict[str, PlainValue]
+    detected: dict[str, PlainValue]
+    trial: NotRequired[RevisionTrial]
+    failure: NotRequired[str]
 
 
 class _HistoryJson(_Format):
@@ -84,8 +99,10 @@ def read_history(configured: ResourceIndex, id: str) -> ServiceHistory | None:
             entry["number"],
             entry["time"],
             entry["cause"],
-            values=_with_tuples(entry["values"]),
-            detected=_with_tuples(entry["detected"]),
+            values=_parse_values(entry["values"]),
+            detected=_parse_values(entry["detected"]),
+            trial=entry.get("trial"),
+            failure=entry.get("failure", ""),
         )
         for entry in stored["revisions"]
     ]
@@ -107,15 +124,28 @@ def find_renamed(configured: ResourceIndex) -> dict[str, str]:
     return renamed
 
 
-def _with_tuples(values: Mapping[str, str | int | list[str]]) -> dict[str, Value]:
-    return {
-        name: tuple(value) if isinstance(value, list) else value for name, value in values.items()
-    }
+def _parse_values(values: Mapping[str, PlainValue]) -> dict[str, Value]:
+    return {name: from_plain(value) for name, value in values.items()}
+
+
+def _encode(revision: Revision) -> _RevisionJson:
+    encoded = _RevisionJson(
+        number=revision.number,
+        time=revision.time,
+        cause=revision.cause,
+        values=to_plain(revision.values),
+        detected=to_plain(revision.detected),
+    )
+    if revision.trial:
+        encoded["trial"] = revision.trial
+    if revision.failure:
+        encoded["failure"] = revision.failure
+    return encoded
 
 
 def write_history(configured: ResourceIndex, history: ServiceHistory) -> None:
     """Store *history*, without as many of its oldest revisions as the limits require."""
-    revisions = [revision._asdict() for revision in history.revisions[-REVISIONS_MAX:]]
+    revisions = [_encode(revision) for revision in history.revisions[-REVISIONS_MAX:]]
     header = {"format": _FORMAT, "recipe": history.recipe, "id": history.id}
 
     while revisions:

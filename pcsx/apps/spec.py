@@ -35,6 +35,12 @@ class RecipeSpec:
         return keys_in(cls)
 
     @classmethod
+    @cache
+    def user_keys(cls) -> Mapping[str, SpecKey]:
+        """Return the keys except the resolved ones."""
+        return {name: known for name, known in cls.keys_by_name().items() if not known.is_resolved}
+
+    @classmethod
     def parse_texts(cls, texts: Texts) -> dict[str, Value]:
         """Return the values that a command line's *texts* stand for."""
         keys = cls.keys_by_name()
@@ -43,8 +49,11 @@ class RecipeSpec:
         }
 
     @classmethod
-    def from_values(cls, values: Values) -> Self:
-        """Return the specification with a user's *values*, or raise `Refused` with the errors."""
+    def from_values(cls, values: Values, resolved: Values | None = None) -> Self:
+        """Return the specification with a user's *values*, or raise `Refused` with the errors.
+
+        *resolved* are values that pcsx has chosen.
+        """
         errors: list[Finding] = []
         for name, value in values.items():
             try:
@@ -56,7 +65,7 @@ class RecipeSpec:
         if errors := [*errors, *cls._find_missing(values)]:
             raise Refused(errors)
 
-        spec = cls.from_stored(values)
+        spec = cls.from_stored({**values, **(resolved or {})})
         spec.check()
         return spec
 
@@ -66,7 +75,7 @@ class RecipeSpec:
         required = (name for name, known in cls.keys_by_name().items() if known.default is None)
         arguments: dict[str, object] = {}
         for name, value in {**dict.fromkeys(required, ""), **values}.items():
-            known = cls.require_key(name)
+            known = cls.keys_by_name().get(name) or cls.require_key(name)
             arguments[known.field_name] = known.convert(value)
 
         # Each subclass has other fields.
@@ -75,7 +84,7 @@ class RecipeSpec:
 
     @classmethod
     def require_key(cls, name: str) -> SpecKey:
-        keys = cls.keys_by_name()
+        keys = cls.user_keys()
         if name not in keys:
             others = f"For the keys, run pcsx recipe show {cls.recipe}. A newer pcsx may have more."
             text = f"the recipe {cls.recipe} has no key {name}"
@@ -110,6 +119,13 @@ class RecipeSpec:
     def recall(self, configured: ResourceIndex) -> Self:
         """Return it with the resolved fields that follow from the configuration."""
         return self
+
+    def list_resolved(self) -> dict[str, Value]:
+        """Return the resolved keys that are set."""
+        values = self.to_values()
+        return {
+            name: values[name] for name in sorted(values.keys() - self.user_keys()) if values[name]
+        }
 
     def build(self) -> Iterable[Element]:
         """Return its resources and constraints."""
@@ -154,6 +170,15 @@ class ServiceSpec(RecipeSpec):
         """The meta attributes that it gains when its first revision is stored."""
         return {}
 
+    def can_return_to(self, previous: Self) -> bool:
+        """Return whether the cluster may roll this back to *previous* unasked, if it fails."""
+        return False
+
+    @classmethod
+    def list_new_contents(cls, before: Values, after: Values) -> list[str]:
+        """Describe what differs between the detected values of two revisions, for the history."""
+        return []
+
     def check(self) -> None:
         if fault := id_fault(self.id):
             raise Refused([fault])
@@ -174,7 +199,7 @@ class ServiceSpec(RecipeSpec):
         for the built resources, so it may miss a key, or spell a value differently.
         """
         parameters = configured.params(self.server_id)
-        texts = {name: parameters[name] for name in self.keys_by_name() if name in parameters}
+        texts = {name: parameters[name] for name in self.user_keys() if name in parameters}
 
         location = configured.find(f"{self.id}-nodes")
         parts = () if location is None else location.walk()

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 
 from pcsx.apps.configured import ResourceIndex, agent_of, list_ids, walk_resources
-from pcsx.apps.keys import Value, Values, text_of
+from pcsx.apps.keys import Table, Value, Values, text_of
 from pcsx.apps.revisions import Revision, describe_discarding, read_history
 from pcsx.apps.spec import ServiceSpec
 from pcsx.cib.editable import Element
@@ -34,7 +34,7 @@ class StoredService:
 
         self.running = revisions[-1]
         """The current revision, with the manual changes."""
-        self.spec = self._load(self.running)
+        self.spec = self.load(self.running)
         self.base = self._built = self.spec.build_all()
         """What that builds, which is the base of the next merge."""
         self.manual: dict[str, str] = {}
@@ -49,7 +49,7 @@ class StoredService:
         """Whether nothing is known of it but its resources."""
         return self.running.number == 0
 
-    def _load(self, revision: Revision) -> ServiceSpec:
+    def load(self, revision: Revision) -> ServiceSpec:
         values = {**revision.values, **revision.detected, "id": self.id}
         return self.spec_type.from_stored(values).recall(self._configured)
 
@@ -68,8 +68,9 @@ class StoredService:
             cause="changed by hand",
             values=self.with_texts(self.running.values, manual),
             detected=detected,
+            trial=None,
         )
-        spec = self._load(running)
+        spec = self.load(running)
 
         self.base = spec.build_all()
         self.running = running
@@ -78,8 +79,29 @@ class StoredService:
 
     def with_texts(self, values: Values, texts: dict[str, str]) -> dict[str, Value]:
         """Return *values* with the command line's *texts*. An empty text removes its key."""
-        merged = {**values, **self.spec_type.parse_texts(texts)}
-        return {name: value for name, value in merged.items() if texts.get(name) != ""}
+        whole = {name: text for name, text in texts.items() if "." not in name}
+        merged = {**values, **self.spec_type.parse_texts(whole)}
+
+        # As in TOML, `env.WORKERS` is one entry of a table.
+        for dotted in texts.keys() - whole.keys():
+            name, _, entry = dotted.partition(".")
+            table = merged.get(name)
+            entries = {**(table if isinstance(table, Table) else {}), entry: texts[dotted]}
+            if not texts[dotted]:
+                del entries[entry]
+            merged[name] = Table(entries)
+
+        return {
+            name: value
+            for name, value in merged.items()
+            if texts.get(name) != "" and value != Table()
+        }
+
+    def keep_irreversible(self, values: Values) -> dict[str, Value]:
+        """Return the *values* of an earlier revision, with those that cannot be turned back."""
+        names = values.keys() & self.spec_type.irreversible_keys
+        present = {name: text_of(self.running.values.get(name, "")) for name in names}
+        return self.with_texts(values, present)
 
     def has_values(self, values: Values) -> bool:
         """Return whether the current revision has these *values*, in any order or notation."""

@@ -12,7 +12,7 @@ from functools import cache
 from typing import Any, Final, NamedTuple
 
 from pcsx import __version__
-from pcsx.apps.keys import Value, Values
+from pcsx.apps.keys import Table, Value, Values, from_plain
 from pcsx.errors import Finding, Refused, did_you_mean
 
 _RELEASE_KEY: Final = "pcsx"
@@ -71,10 +71,7 @@ class ServiceFile:
                     raise self._refuse("the table's name is the id", "Remove id.", recipe, id, "id")
                 ids.add(id)
 
-                values = {
-                    name: tuple(value) if isinstance(value, list) else value
-                    for name, value in table.items()
-                }
+                values = {name: from_plain(value) for name, value in table.items()}
                 yield ServiceTable(recipe, id, values)
 
     def _refuse(self, text: str, hint: str, *path: str) -> Refused:
@@ -126,5 +123,9 @@ def _format_key(name: str) -> str:
 
 
 def _format_value(value: Value) -> str:
+    if isinstance(value, Table):
+        entries = (f"{_format_key(name)} = {_format_value(entry)}" for name, entry in value.items())
+        return f"{{ {', '.join(entries)} }}"
+
     # TOML has JSON's numbers, arrays and escapes, except that it also forbids the character DEL.
     return json.dumps(value, ensure_ascii=False).replace("\x7f", "\\u007f")

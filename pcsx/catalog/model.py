@@ -106,6 +106,8 @@ class ServiceAgent(NamedTuple):
     """Whether the agent starts the service through those units."""
     runs_command: bool = False
     """Whether its parameters are a command, for which the daemon creates a systemd unit."""
+    installs_code: bool = False
+    """Whether its parameters decide which programs and files a node gets."""
     founder_parameter: str = ""
     """The parameter with the node that a new promotable clone is promoted on first."""
     is_volume: bool = False

@@ -12,6 +12,7 @@ from pcsx.catalog.model import AgentKey, Provides, ServiceAgent, ServiceDescript
 _FOLDERS: Final = (
     "app",
     "job",
+    "deployment",
     "compose",
     "virtual_ip",
     "web",
@@ -122,6 +123,7 @@ UPDATED_PARAMETERS: Final = {
 CREDENTIALS_DEVICES: Final = {
     agent.key: agent.credentials_device for agent in AGENTS if agent.credentials_device
 }
+DEPLOYMENT_AGENTS: Final = _select(lambda agent: agent.installs_code)
 COMMAND_AGENTS: Final = _select(lambda agent: agent.runs_command)
 SCHEDULED_AGENTS: Final = _select(lambda agent: agent.is_scheduled)
 CONTAINER_AGENTS: Final = {

@@ -16,7 +16,7 @@ ProblemCode = Literal[
     "node-joining", "node-offline", "node-standby", "left-running", "locks-blocked", "migration",
     "orphan", "blocked", "multiple-active", "not-running", "unpromoted", "health",
     "failed-operation", "check-failing", "check-never-passed", "checks-not-running",
-    "alert-failing", "readiness", "ticket-lost", "held", "no-status", "job-run",
+    "alert-failing", "readiness", "ticket-lost", "held", "no-status", "job-run", "deploy",
 ]  # fmt: skip
 
 NO_DEVICE_HINT: Final = (
@@ -283,6 +283,10 @@ SERVICE_WARNING = _kind("service-warning", "health", "warning", "pcsx why {resou
     "A service's agent reports a warning.")
 REPLICA_DEGRADED = _kind("replica-degraded", "health", "warning", "pcsx why {resource}",
     "A replica is behind, or is not serving clients.")
+DEPLOY_ROLLED_BACK = _kind("deploy-rolled-back", "deploy", "warning",
+    "pcsx logs {resource}\n"
+    "pcsx resource meta {resource} pcsx-rolled-back=   ends this warning, as the next deploy does",
+    "A new revision has failed, and the cluster has returned to the one before.", alerts=True)
 JOB_FAILED = _kind("job-failed", "job-run", "warning", "pcsx logs {resource}",
     "A run of a job has failed. This is reported until a later one succeeds.", alerts=True)
 JOB_CUT_SHORT = _kind("job-cut-short", "job-run", "warning", JOB_ADVICE,

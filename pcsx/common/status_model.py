@@ -518,6 +518,8 @@ class Status(TypedDict):
     """What Pacemaker is about to do, as text. Failover readiness is for the state after that."""
     ignored_resources: NotRequired[dict[str, str]]
     """The configuration error of each resource that Pacemaker ignores."""
+    rolled_back: NotRequired[dict[str, str]]
+    """Why the cluster has rolled back the last deploy of each of these applications."""
     stale_nodes: NotRequired[list[str]]
     """The nodes in Pacemaker's CIB that corosync.conf does not list."""
     observed: bool

@@ -9,33 +9,27 @@ import os
 import socket
 import threading
 import traceback
-from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from typing import Final, NoReturn, TypedDict, TypeVar
+from typing import Final, NoReturn, TypedDict
 
 from pcsx.common.file_access import derive_session_key
 from pcsx.errors import Failed, PcsxError
 from pcsx.files import transfer
-from pcsx.files.channel import Channel, ConnectionLost
+from pcsx.files.background import describe_error, run_on_changes
+from pcsx.files.channel import Channel, ConnectionLost, Handler, build_handler
 from pcsx.files.places import StorePlaces, find_run_dir
 from pcsx.files.store import FileStore
+from pcsx.services.deployment.server import main as deployments
 from pcsx.system import agent_key
 from pcsx.system.realtime import set_process_name
 
 STRANGERS_MAX: Final = 64
 """The most connections that are in their handshake at once."""
 
-_Request = TypeVar("_Request")
-Handler = Callable[[Channel], None]
-
 
 class _Action(TypedDict):
     action: str
-
-
-def _handler(kind: type[_Request], serve: Callable[[Channel, _Request], None]) -> Handler:
-    return lambda channel: serve(channel, channel.receive(kind))
 
 
 class FileService:
@@ -44,8 +38,9 @@ class FileService:
     def __init__(self, store: FileStore) -> None:
         self._strangers = threading.Semaphore(STRANGERS_MAX)
         self._handlers: dict[str, Handler] = {
-            transfer.GET: _handler(transfer.GetRequest, partial(transfer.serve_get, store)),
-            transfer.PUT: _handler(transfer.PutRequest, partial(transfer.serve_put, store)),
+            transfer.GET: build_handler(transfer.GetRequest, partial(transfer.serve_get, store)),
+            transfer.PUT: build_handler(transfer.PutRequest, partial(transfer.serve_put, store)),
+            **deployments.list_handlers(store),
         }
 
     def accept(self, connection: socket.socket) -> None:
@@ -67,18 +62,13 @@ class FileService:
             except PcsxError as error:
                 channel.send_error(error)
             except OSError as error:
-                channel.send_error(Failed(describe_os_error(error)))
+                channel.send_error(Failed(describe_error(error)))
 
     def _answer(self, channel: Channel) -> None:
         action = channel.receive(_Action)["action"]
         if action not in self._handlers:
             raise Failed(f"the file service has no request {action}", "Upgrade pcsx on all nodes.")
         self._handlers[action](channel)
-
-
-def describe_os_error(error: OSError) -> str:
-    subject = error.filename or "a file"
-    return f"{subject} cannot be accessed ({error.strerror or error})"
 
 
 def _derive_key(challenge: bytes) -> bytes:
@@ -99,7 +89,11 @@ def main(daemon: socket.socket) -> NoReturn:
     """Serve the connections that arrive on the socket *daemon*, until it is closed."""
     set_process_name("pcsx-files")
     threading.excepthook = _exit_after_bug
-    service = FileService(FileStore(StorePlaces.from_environment()))
+    store = FileStore(StorePlaces.from_environment())
+    service = FileService(store)
+
+    for step in deployments.list_steps(store, list):
+        threading.Thread(target=run_on_changes, args=(step,), daemon=True).start()
 
     while True:
         message, descriptors, _, _ = socket.recv_fds(daemon, 1, 1)

@@ -195,6 +195,14 @@ class Channel:
         return ConnectionLost(f"the connection to {self.peer} was lost ({reason})")
 
 
+Handler = Callable[[Channel], None]
+"""Reads the arguments of one kind of request, and answers it."""
+
+
+def build_handler(kind: type[_T], serve: Callable[[Channel, _T], None]) -> Handler:
+    return lambda channel: serve(channel, channel.receive(kind))
+
+
 def _watch_for_silence(connection: socket.socket) -> None:
     """Without this, a caller would wait forever for a machine that has lost its power."""
     connection.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)

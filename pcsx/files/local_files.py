@@ -84,7 +84,9 @@ def preview_file(version: FileVersion) -> FileEffect:
         return entry.preview(version)
 
 
-def write_file(version: FileVersion, replaced_root: str = REPLACED_ROOT) -> str:
+def write_file(
+    version: FileVersion, replaced_root: str = REPLACED_ROOT, *, keeps_copy: bool = True
+) -> str:
     """Put *version* in place atomically and durably, or raise `Failed`.
 
     Return the path of the copy of what was there, which is below *replaced_root*, or "".
@@ -94,7 +96,7 @@ def write_file(version: FileVersion, replaced_root: str = REPLACED_ROOT) -> str:
         if effect == "none":
             return ""
 
-        kept = "" if effect == "create" else entry.save_copy(replaced_root)
+        kept = entry.save_copy(replaced_root) if keeps_copy and effect != "create" else ""
         entry.write(version)
         return kept
 

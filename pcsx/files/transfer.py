@@ -89,6 +89,14 @@ def _fetch_from(
     return True
 
 
+def download(peers: FilePeers, digest: str) -> bytes | None:
+    """Return a small object from this node's store to a command; None if it is not there."""
+    with peers.request(peers.me, GET, GetRequest(digest=digest, offset=0)) as channel:
+        if channel.receive(_Size)["size"] is None:
+            return None
+        return b"".join(channel.receive_stream())
+
+
 def serve_get(store: FileStore, channel: Channel, request: GetRequest) -> None:
     try:
         file = store.open(request["digest"])

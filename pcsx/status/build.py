@@ -64,6 +64,7 @@ from pcsx.readiness.decoding import decode_facts
 from pcsx.readiness.verdict import assess_readiness
 from pcsx.status.agent_health import add_health
 from pcsx.status.check_status import check_objects
+from pcsx.status.deploy_problems import find_rolled_back
 from pcsx.status.fencing_limits import limits_object
 from pcsx.status.guest_status import migration_objects
 from pcsx.status.pacemaker_problems import find_ignored_resources
@@ -169,6 +170,8 @@ def status_object(
         "problems": [],
     }
 
+    if rolled_back := find_rolled_back(cib):
+        status["rolled_back"] = rolled_back
     if pacemaker:
         _apply_pacemaker(status, work, pacemaker)
     _add_resource_health(status, work, live)

@@ -15,6 +15,7 @@ from pcsx.status.address_problems import address_problems
 from pcsx.status.agent_health import health_problems
 from pcsx.status.check_status import check_problems
 from pcsx.status.dc_waits import wait_problems
+from pcsx.status.deploy_problems import deploy_problems
 from pcsx.status.expected_resources import stopped_resources
 from pcsx.status.extra_copies import extra_copy_problems
 from pcsx.status.fencing_limits import limit_problems
@@ -107,6 +108,7 @@ def _find_problems(status: Status) -> Iterator[Problem]:
     yield from uncovered_node_problems(status)
     yield from map(migration_problem, status["migrations"])
     yield from ticket_problems(status)
+    yield from deploy_problems(status)
 
     yield from active_resource_problems(status)
     if may_start:  # without quorum nothing starts, which is reported once, above

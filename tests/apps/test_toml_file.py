@@ -26,7 +26,7 @@ LONG = '# port = 1\n[app.blog]\ncommand = """\n/opt/blog \\\n  port = 2\n"""\n\n
         (SHOP + 'data = [\n  "/a",\n  2,\n]\n', "line 6: data must be a string or a list"),
         (SHOP + 'data = ["/a,/b"]\n', "line 6: an entry of data cannot contain a comma"),
         (SHOP + "url = 2027-01-01\n", "line 6: url must be a string"),
-        (SHOP + '[app.shop.env]\nA = "1"\n', "line 6: the recipe app has no key env"),
+        (SHOP + '[app.shop.labels]\nA = "1"\n', "line 6: the recipe app has no key labels"),
         (SHOP + 'id = "a"\n', "line 6: the table's name is the id"),
         (LONG + SHOP.replace("8080", "[]"), "line 12: port must be"),
         ('app.shop = { command = "/a", prot = 1 }', "line 1: the recipe app has no key prot"),

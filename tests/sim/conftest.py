@@ -13,6 +13,8 @@ import pytest
 from pcsx import cli
 from pcsx.client import Client, NotSent
 from pcsx.errors import PcsxError, from_json
+from pcsx.files.channel import ConnectionLost
+from pcsx.files.peers import FilePeers
 from pcsx.protocol import CheckReadiness, Request, RunAgent
 from pcsx.shell.procedures.lock import DisruptionLock
 from tests.shell.support import Ran
@@ -71,6 +73,9 @@ class Terminal:
                 except PcsxError as error:
                     yield request, error
 
+        def refuse_connection(_peers, node, *_):
+            raise ConnectionLost(f"the simulated node {node} has no file service")
+
         def sleep(seconds):
             with simulator_lock:
                 cluster.run(int(seconds * 1000))
@@ -80,6 +85,7 @@ class Terminal:
             patch.setattr(Client, "call", call)
             patch.setattr(Client, "calls", calls)
             patch.setattr(Client, "close", lambda _client: None)
+            patch.setattr(FilePeers, "request", refuse_connection)
             # One command runs at a time here, and a lock needs a real connection.
             patch.setattr(DisruptionLock, "acquire", lambda _lock, _wait_s: None)
             patch.setattr("pcsx.shell.sources.live._is_disconnected", lambda _client: False)

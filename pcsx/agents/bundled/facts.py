@@ -265,7 +265,21 @@ def query(request: str) -> dict[str, object]:
         drop_probed_blocks(name, argument, result.stdout)
     except OSError as error:
         sys.exit(f"ocf-exit-reason:cannot drop the cache of {argument}: {error.strerror}")
-    return {"status": result.returncode, "out": result.stdout, "err": result.stderr}
+    return {
+        "status": result.returncode,
+        "out": _hide_secrets(name, result.stdout),
+        "err": result.stderr,
+    }
+
+
+def _hide_secrets(name: str, output: str) -> str:
+    if not name.endswith("-journal"):
+        return output
+
+    _make_pcsx_importable()
+    from pcsx.system.app_secrets import hide_app_secrets
+
+    return hide_app_secrets(output)
 
 
 def drop_probed_blocks(name: str, device: str, output: str) -> None:

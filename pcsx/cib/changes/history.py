@@ -19,6 +19,7 @@ from pcsx.cib.changes.patch import Patch, diff, rebase
 from pcsx.cib.changes.replica import Change
 from pcsx.cib.changes.undoing import changed_names, rebased_around
 from pcsx.cib.document import Cib, Version
+from pcsx.cib.properties.options import PASSED_TRIALS
 from pcsx.cib.resources import drbd_fences
 from pcsx.common.lean import dataclass
 from pcsx.errors import Conflict, Failed
@@ -71,7 +72,8 @@ class Record:
     def is_agent_record(self) -> bool:
         """Return whether an agent has only replaced one of its records, which no person reads."""
         words = self.change.command.split()
-        is_record = any(word.removeprefix("--name=").startswith(RECORD_PREFIXES) for word in words)
+        names = (word.rpartition("=")[2] for word in words)
+        is_record = any(name.startswith((*RECORD_PREFIXES, PASSED_TRIALS)) for name in names)
         return is_record and self.change.client_id.startswith(AGENT)
 
     @property

@@ -30,6 +30,8 @@ from pcsx.values import (
     stored_duration_ms,
 )
 
+PASSED_TRIALS: Final = "pcsx-verified-deploys"
+ROLLED_BACK: Final = "pcsx-rolled-back"
 REVISIONS: Final = "pcsx-secret-revisions"
 """The meta attribute of `apps/revisions.py`. Its name makes it a secret and a control."""
 
@@ -512,6 +514,21 @@ META: Final = _table((
     Option(
         REVISIONS, Kind.STRING, "",
         "The stored definitions of a service, which only pcsx apply, app and recipe write",
+        own=True,
+    ),
+    Option(
+        PASSED_TRIALS, Kind.STRING, "",
+        "The deploys of an application that the cluster has seen working",
+        own=True,
+    ),
+    Option(
+        ROLLED_BACK, Kind.STRING, "",
+        "Why the last deploy of an application was rolled back; remove it to end the warning",
+        own=True,
+    ),
+    Option(
+        "pcsx-environment", Kind.STRING, "",
+        "The application whose variables a unit gets, and the names of its secrets",
         own=True,
     ),
     Option(

@@ -16,6 +16,7 @@ from pcsx.catalog.tables import (
     ADDRESS_MOVERS,
     COMMAND_AGENTS,
     CONTAINER_AGENTS,
+    DEPLOYMENT_AGENTS,
     RECORD_PREFIXES,
     SCHEDULED_AGENTS,
     VOLUME_AGENTS,
@@ -60,7 +61,12 @@ HARMLESS_META: Final = frozenset(
 PROTECTED_DATABASE_PARAMETERS: Final = frozenset(("settings", "hba"))
 """Parameters for PostgreSQL's settings and pg_hba rules, which can run commands as its user."""
 _AGENTS_THAT_RUN_CODE: Final = (
-    COMMAND_AGENTS | ADDRESS_MOVERS | SCHEDULED_AGENTS | VOLUME_AGENTS | {*CONTAINER_AGENTS}
+    COMMAND_AGENTS
+    | ADDRESS_MOVERS
+    | SCHEDULED_AGENTS
+    | VOLUME_AGENTS
+    | DEPLOYMENT_AGENTS
+    | {*CONTAINER_AGENTS}
 )
 
 

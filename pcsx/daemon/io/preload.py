@@ -6,4 +6,5 @@ after that, it would get the module of another release.
 
 import pcsx.cib.schema
 import pcsx.common.blake2_fallback
-import pcsx.services.vm.agent.disks  # noqa: F401
+import pcsx.services.vm.agent.disks
+import pcsx.system.app_secrets  # noqa: F401

@@ -242,7 +242,7 @@ class Units:
             try:
                 match unit_task.task:
                     case "start":
-                        return await self._start(bus, unit_task.unit, unit_task.definition)
+                        return await self._start(bus, unit_task)
                     case "stop" if unit_task.is_kill:
                         return await self._kill(bus, unit_task.unit)
                     case "stop":
@@ -265,7 +265,9 @@ class Units:
                     return GENERIC, str(error)
                 return (GENERIC if unit_task.task == "reload" else INSTALLED), str(error)
 
-    async def _start(self, bus: Bus, unit: str, definition: str) -> tuple[int, str]:
+    async def _start(self, bus: Bus, unit_task: UnitTask) -> tuple[int, str]:
+        unit = unit_task.unit
+        definition = unit_task.definition
         async with self._changing(unit):
             path = await self._load_unit(bus, unit)
             had_read_drop_in = await self._has_read_drop_in(bus, unit)
@@ -275,7 +277,7 @@ class Units:
             elif (load_state := await bus.property(path, UNIT, "LoadState")) in _UNUSABLE:
                 return INSTALLED, f"{unit} cannot be started: its unit file is {load_state}"
 
-            if _write_file(self._drop_in(unit), _controlled_drop_in(unit)):
+            if _write_file(self._drop_in(unit), _controlled_drop_in(unit_task)):
                 self._unloaded_drop_ins.add(unit)
             if unit in self._unloaded_drop_ins:
                 # A reload would delay the failover, and a unit that the manager does not keep in
@@ -725,10 +727,15 @@ def _write_file(path: Path, text: str) -> bool:
     return True
 
 
-def _controlled_drop_in(unit: str) -> str:
+def _controlled_drop_in(unit_task: UnitTask) -> str:
     """Return the drop-in of a unit that the cluster starts."""
+    unit = unit_task.unit
+    settings = "".join(f"{line}\n" for line in unit_task.settings)
+
     # The cluster has its own back-off, so systemd must not refuse one of its restarts.
     restart = (
-        "StartLimitIntervalSec=0\n[Service]\nRestart=no\n" if unit.endswith(".service") else ""
+        f"StartLimitIntervalSec=0\n[Service]\nRestart=no\n{settings}"
+        if unit.endswith(".service")
+        else ""
     )
     return f"{ORDER}Description=Cluster controlled {unit}\n{restart}"

@@ -36,6 +36,7 @@ def grant(context: RequestContext, request: FileAccess, _now: Now) -> FileAccess
         me=str(state.name),
         nodes=nodes,
         is_upgraded=state.config.level >= FILE_SERVICE,
+        config_version=str(state.ledger.replica.cib.version),
         key=key.hex(),
     )
 

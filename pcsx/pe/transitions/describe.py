@@ -6,6 +6,7 @@ executes an action for a remote or guest node.
 
 from __future__ import annotations
 
+from pcsx.common import app_environment
 from pcsx.pe.actions.connection import router_of
 from pcsx.pe.actions.unfencing import definitions
 from pcsx.pe.flags import PSEUDO
@@ -181,6 +182,8 @@ def inherited_meta(rsc: Resource) -> dict[str, str]:
             meta["clone"] = str(rsc.instance)
         if (guest := rsc.meta.get("remote-node")) is not None:
             meta["remote_node"] = guest
+        if environment := rsc.meta.get(app_environment.META):
+            meta["pcsx_environment"] = environment
         if rsc.launcher is not None:
             outermost: Resource = rsc.launcher
             while outermost.launcher is not None:

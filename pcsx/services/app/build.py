@@ -15,11 +15,12 @@ from pcsx.apps.keys import Texts
 from pcsx.cib.editable import Element
 from pcsx.cib.resources.required_data import DATA, DISPENSABLE, RECIPE_CHECK, REQUIRED
 from pcsx.services.compose.build import StackSpec
+from pcsx.services.deployment.build import DeploymentSpec
 from pcsx.services.job.build import JobSpec
 
 
 @dataclass(frozen=True, kw_only=True)
-class AppSpec(StackSpec, JobSpec):
+class AppSpec(StackSpec, JobSpec, DeploymentSpec):
     recipe = "app"
 
     marks_data: bool = True
@@ -28,6 +29,10 @@ class AppSpec(StackSpec, JobSpec):
     @property
     def import_meta(self) -> Texts:
         return {DATA: REQUIRED}
+
+    def can_return_to(self, previous: Self) -> bool:
+        # Without the volume that it has just got, the program would start on its former files.
+        return {*self.directories} == {*previous.directories}
 
     def recall(self, configured: ResourceIndex) -> Self:
         marks_data = not configured.has(self.id) or DATA in configured.meta(self.id)
@@ -39,7 +44,7 @@ class AppSpec(StackSpec, JobSpec):
             self.server_id,
             agent.name,
             agent.params,
-            meta={RECIPE_CHECK: self.build_check()},
+            meta={RECIPE_CHECK: self.build_check(), **self.environment_meta},
             operations=[*timeouts(start=agent.start_s, stop=agent.stop_s), monitor(10, timeout=60)],
         )
 
@@ -48,7 +53,8 @@ class AppSpec(StackSpec, JobSpec):
             meta[DATA] = DISPENSABLE
 
         yield from self.build_adoption()
-        yield group(self.id, [*self.build_ips(), server, *self.build_routes()], meta)
+        members = [*self.build_ips(), *self.build_deployment(), server, *self.build_routes()]
+        yield group(self.id, members, meta)
         yield from self.build_placement()
         yield from self.build_volume()
 
@@ -69,4 +75,4 @@ class AppSpec(StackSpec, JobSpec):
             return {}
 
         texts.pop("size", None)  # it was probably not the user's choice, and stays without the key
-        return {name: texts[name] for name in cls.keys_by_name() if texts.get(name)}
+        return {name: texts[name] for name in cls.user_keys() if texts.get(name)}

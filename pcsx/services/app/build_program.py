@@ -110,7 +110,7 @@ class ProgramSpec(AddressSpec):
     def _describe_command(self) -> ServerAgent:
         # A file, a playbook or a script may spread the command over several lines.
         params = self.program_params
-        params["command"] = re.sub(r"(?<=\s)\\\r?\n", "\n", self.command)
+        params["command"] = re.sub(r"(?<=\s)\\\r?\n", "\n", params["command"])
         try:
             application = Application.parse(params)
         except ValueError as error:

@@ -92,7 +92,7 @@ class JobSpec(ProgramSpec):
             return super().describe_server()
 
         params = self.program_params | {
-            "command": _join_lines(self.command),
+            "command": _join_lines(self.program_params["command"]),
             "schedule": " ".join(self.schedule.split()),
             "timer": self.unit,
             "timezone": self.timezone,

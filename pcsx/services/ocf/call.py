@@ -32,6 +32,15 @@ def get_parameter(name: str, default: str = "") -> str:
     return os.environ.get(f"OCF_RESKEY_{name}") or default
 
 
+def format_environment_settings() -> str:
+    """Return the lines for `[Service]` that give a unit its application's variables."""
+    from pcsx.common.app_environment import list_unit_settings
+
+    run_dir = os.environ.get("PCSX_RUN_DIR", "/run/pcsx")
+    settings = list_unit_settings(get_parameter("CRM_meta_pcsx_environment"), run_dir)
+    return "".join(f"{line}\n" for line in settings)
+
+
 def is_probe() -> bool:
     """Return whether this monitor does not recur. A probe only reports, and changes nothing."""
     return get_parameter("CRM_meta_interval", "0") == "0"

@@ -5,8 +5,14 @@ from __future__ import annotations
 import json
 from typing import TypedDict
 
+from pcsx.agents.command_unit import hook_unit_name
 from pcsx.agents.invoke import unit_of_resource
-from pcsx.catalog.tables import COMMAND_AGENTS, CONTAINER_AGENTS, SCHEDULED_AGENTS
+from pcsx.catalog.tables import (
+    COMMAND_AGENTS,
+    CONTAINER_AGENTS,
+    DEPLOYMENT_AGENTS,
+    SCHEDULED_AGENTS,
+)
 from pcsx.cib.edit.read import every_parameter
 from pcsx.cib.security.secrets import secrets_of
 from pcsx.errors import Failed
@@ -58,6 +64,10 @@ def read_journals(
         units = [_find_triggered_unit(facts, timer) if timer else command_unit(id), runner_unit(id)]
         return [_read_source(run, primitive, node, facts, "unit-journal", unit) for unit in units]
 
+    if primitive.agent in DEPLOYMENT_AGENTS:
+        unit = hook_unit_name(every_parameter(run.cib(), id).get("app", ""))
+        return [_read_source(run, primitive, node, facts, "unit-journal", unit)]
+
     journals = [read_journal(run, primitive, node, facts)]
     if (unit := unit_of_resource(primitive.agent, id)).endswith(".timer"):
         service = _find_triggered_unit(facts, unit)
@@ -87,7 +97,12 @@ def _read_source(
 def _redact(
     run: CommandContext, primitive: Primitive, node: str, source: str, output: str
 ) -> ServiceJournal:
-    private = private_in(run, run.cib())
-    text = without_values(output.encode(), secrets_of(run.cib(), private)).decode()
-    lines = [one_line(redacted(line, private)) for line in text.splitlines()]
+    lines = redact_lines(run, output)
     return {"resource": primitive.base_id, "node": node, "source": source, "lines": lines}
+
+
+def redact_lines(run: CommandContext, output: str) -> list[str]:
+    """Return the lines of *output* without the configuration's secrets and control characters."""
+    private = private_in(run, run.cib())
+    text = without_values(output.encode(errors="replace"), secrets_of(run.cib(), private)).decode()
+    return [one_line(redacted(line, private)) for line in text.splitlines()]

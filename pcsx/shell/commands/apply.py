@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import sys
+from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from pcsx.change.intent import Intent
@@ -92,7 +93,7 @@ def _read_services(run: Run, session: Session, path: str, text: str) -> FileChan
 
     # Each run dates its revision, so of two at once, the slower one must start again.
     run.take({"idempotent": True})
-    return FileChange(run, session, text)
+    return FileChange(run, session, text, Path(path).parent)
 
 
 def _is_toml(path: str, text: str) -> bool:

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import time
 from typing import TYPE_CHECKING
 
 from pcsx.change.intent import Intent
 from pcsx.errors import Failed, NoCluster, PcsxError
+from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.words import top_level_command
 
 if TYPE_CHECKING:
@@ -28,6 +30,10 @@ def show_logs(run: Run, words: list[str]) -> None:
     if not instances:
         raise _unknown_resource_error(run.cib(), resource)
 
+    if run.flag("follow") and run.as_json:
+        raise wrong_words("--follow never ends, so it has no result for --json")
+
+    began_s = time.monotonic()
     journals: list[ServiceJournal] = []
     primitives = {instance.base_id: instance for instance in instances}
     operations = resource_operations(run, [*primitives], node)
@@ -51,6 +57,11 @@ def show_logs(run: Run, words: list[str]) -> None:
         run.print("\n".join(record_lines(operation)))
     for line in fault_lines:
         run.print(line)
+
+    if run.flag("follow"):
+        from pcsx.shell.services.app.following import follow_logs
+
+        follow_logs(run, primitives.values(), node, began_s)
     if not journals and not operations:
         run.print(f"There are no logs for {resource}. To see why, run: pcsx why {resource}")
 
@@ -98,7 +109,8 @@ command = top_level_command(
 
     For each node, this prints the last 50 journal lines of the systemd unit or of the OCF agent.
     Then it prints the agent's output for each operation that failed or was traced, and any known
-    reason why the resource cannot start. To follow a log, run journalctl -f on the node.
+    reason why the resource cannot start. With --follow, it goes on with the new lines of
+    whichever node runs the service.
 
     \b
     Example:
@@ -109,4 +121,5 @@ command = top_level_command(
     usage="ID [NODE]",
     intent=Intent.READS,
     body=show_logs,
+    options={"follow": "Keep printing new lines, also after a failover."},
 )

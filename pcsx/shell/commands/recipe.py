@@ -79,7 +79,7 @@ def show(run: Run, words: list[str]) -> None:
     values = []
     run.print(f"{recipe.summary}.")
     for key in sorted(
-        recipe.spec_type.keys_by_name().values(), key=lambda key: key.default is not None
+        recipe.spec_type.user_keys().values(), key=lambda key: key.default is not None
     ):
         default = None if key.default is None else text_of(key.default or "")
         values.append({"name": key.name, "text": key.text, "default": default})

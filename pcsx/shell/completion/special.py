@@ -43,7 +43,7 @@ def offers(
 
             taken = {word.partition("=")[0] for word in arguments}
             if name in RECIPES:
-                for value in RECIPES[name].spec_type.keys_by_name().values():
+                for value in RECIPES[name].spec_type.user_keys().values():
                     if value.name not in taken:
                         star = "* " if value.default is None else ""
                         yield Suggestion(f"{value.name}=", f"{star}{value.text}", ends_word=False)

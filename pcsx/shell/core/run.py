@@ -85,6 +85,7 @@ class Run(CommandContext):
         self._begin_verification = begin_verification
         self._guard_again: Callable[[Cib], None] | None = None
         self._is_undo_pending = False
+        self._is_verified_by_cluster = False
 
     # --- changes
 
@@ -203,11 +204,14 @@ class Run(CommandContext):
         self.is_unchecked |= bool(review.unchecked)
 
         # A command that makes a temporary change verifies the services itself.
-        needs_verification = self.is_unchecked and undo_s is None
+        needs_verification = (
+            self.is_unchecked and undo_s is None and not self._is_verified_by_cluster
+        )
         if not self.verification and (self.rollback_s or needs_verification):
             self.verification = self._begin_verification(self)
         verification = self.verification
         self.is_unchecked = False
+        self._is_verified_by_cluster = False
         verified_s = verification.prepare_commit(base, new) if verification else None
         # The first of these that is set says when the cluster undoes the change.
         confirm_s = undo_s or self.confirm_s or verified_s
@@ -332,6 +336,10 @@ class Run(CommandContext):
     def verify_with(self, verifier: Verifier) -> None:
         """Have *verifier* watch the following commits."""
         self.verification = verifier
+
+    def leave_verification_to_cluster(self) -> None:
+        """Do not verify the next commit, because two rollbacks would get in each other's way."""
+        self._is_verified_by_cluster = True
 
     def end_verification(self) -> None:
         """Make the following commits ordinary ones, which the cluster does not undo."""

@@ -127,7 +127,7 @@ TABLE: Final[Mapping[str, CommandOption]] = {
     },
 }
 EVERYWHERE: Final = frozenset(option.name for option in GLOBAL)
-_FOLLOW_HINT: Final = "To follow a log, run journalctl -f on the node."
+_FOLLOW_HINT: Final = "To follow a log, run pcsx logs ID --follow."
 _CHECK_EXAMPLES: Final = {
     "http": "http://HOST:PORT/PATH",
     "https": "https://HOST:PORT/PATH",

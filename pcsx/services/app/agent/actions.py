@@ -19,6 +19,7 @@ from pcsx.services.ocf.call import (
     NOT_INSTALLED,
     OK,
     UNKNOWN_ACTION,
+    format_environment_settings,
     get_parameter,
     print_exit_reason,
 )
@@ -38,7 +39,7 @@ def _control_unit(file: Path, action: str) -> int:
 
 
 def _start(file: Path, application: Application) -> int:
-    file.write_bytes(application.unit_file.encode())
+    file.write_bytes((application.unit_file + format_environment_settings()).encode())
     if run_attached(["systemctl", "daemon-reload"]):
         return _fail(FAILED, "systemd is not responding")
     return _control_unit(file, "start")

@@ -26,7 +26,7 @@ from pcsx.services.job.config_crontab import NOT_DUE, mark_date_tests
 from pcsx.services.job.runner.calendar import adjust_for_daylight_saving
 from pcsx.services.job.runner.plan import JobPlan, remove_plan, write_plan, write_script
 from pcsx.services.job.runner.systemd import UNIT_DIRECTORY, systemctl
-from pcsx.services.ocf.call import NOT_INSTALLED, ActionFailed
+from pcsx.services.ocf.call import NOT_INSTALLED, ActionFailed, format_environment_settings
 
 _ENTRY_POINT: Final = Path(__file__).with_name("__main__.py")
 _STOPS_AFTER_DAEMON: Final = "Before=pcsx.service"
@@ -133,7 +133,7 @@ def _describe_command(resource: str, application: Application, script_file: Path
     # Every local user can read a unit's settings, so they must not include the script.
     shell = application._replace(argv=(*application.argv[:-1], _RUN_SCRIPT))
     streams = f"StandardInput=file:{script_file}\nStandardOutput=journal\n"
-    settings = f"{streams}SuccessExitStatus={NOT_DUE}\n"
+    settings = f"{streams}SuccessExitStatus={NOT_DUE}\n{format_environment_settings()}"
 
     tag = command_unit(resource).removeprefix("pcsx-job-").removesuffix(".service")
     return f"{shell.unit_file}{settings}SyslogIdentifier={tag}\n[Unit]\n{_STOPS_AFTER_DAEMON}\n"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Sequence
 from contextlib import suppress
 from datetime import datetime
@@ -9,8 +10,7 @@ from itertools import pairwise
 from typing import Final
 
 from pcsx.apps.configured import ResourceIndex
-from pcsx.apps.keys import Values, mask_secrets, text_of, with_secrets_of
-from pcsx.apps.merge import ManualChanges
+from pcsx.apps.keys import Table, Values, mask_secrets, text_of, to_plain, with_secrets_of
 from pcsx.apps.revisions import Revision
 from pcsx.apps.spec import RecipeSpec
 from pcsx.apps.stored import StoredService
@@ -18,10 +18,12 @@ from pcsx.apps.toml_file import ServiceTable, format_table
 from pcsx.change.intent import Intent
 from pcsx.cib.editable import unseal
 from pcsx.errors import Failed, Finding, Refused
+from pcsx.services.app.build import AppSpec
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 from pcsx.shell.editing.session import Session
+from pcsx.shell.services.app import secret_commands
 from pcsx.shell.services.recipes.catalog import find_by_id
 from pcsx.shell.services.recipes.change import ServiceChange
 from pcsx.shell.services.recipes.recipe import Recipe
@@ -43,6 +45,7 @@ command = CommandGroup(
         pcsx app rollback shop
     """,
 )
+command.add_command(secret_commands.command)
 
 
 def _require_service(
@@ -85,7 +88,7 @@ def export(run: Run, words: list[str]) -> None:
         ServiceTable(recipe.name, service.id, _show(run, service.running.values))
         for recipe, service in services
     ]
-    run.give([table._asdict() for table in tables])
+    run.give([table._asdict() | {"values": to_plain(table.values)} for table in tables])
     if tables:
         run.print("\n\n".join(map(format_table, tables)))
 
@@ -94,12 +97,12 @@ def export(run: Run, words: list[str]) -> None:
 def set_values(run: Run, words: list[str]) -> None:
     """Change some values of a service, and keep the others. An empty value removes its key.
 
-    `pcsx recipe show app` lists the keys. With --rollback, the change is undone unless the service
-    then starts, stays up and passes its health check.
+    `pcsx recipe show app` lists the keys, and `env.NAME=VALUE` sets one entry of a table. The
+    cluster rolls an application back unless it then starts, stays up and passes its health check.
 
     \b
     Example: as root
-        pcsx app set shop command=/opt/shop-2.0/bin/serve --rollback
+        pcsx app set shop env.WORKERS=8 --wait
     """
     texts = args.pairs(words[1:])
     if "id" in texts:
@@ -108,18 +111,23 @@ def set_values(run: Run, words: list[str]) -> None:
     change = ServiceChange(run, Session(run))
     recipe, service = _require_service(words[0], change.configured)
     for name in texts:
-        recipe.spec_type.require_key(name)
+        key, is_entry, _ = name.partition(".")
+        if recipe.spec_type.require_key(key).type is not Table and is_entry:
+            raise args.wrong_words(f"{key} is not a table, so it has no entry to set")
 
     present = service.running.values
     values = with_secrets_of(present, service.with_texts(present, texts))
-    _update(run, change, recipe, service, Revision(0, "", "set", values, detected={}))
+    resolved = change.read_inputs(recipe, values, service, rereads=texts)
+    change.update(recipe, service, values, resolved, "set")
+    _commit(change)
 
 
 @command.verb("rollback", usage="ID [REVISION]", intent=Intent.CONFIG, options=_OVERWRITE)
 def rollback(run: Run, words: list[str]) -> None:
     """Return a service to its previous revision, or to the one with this number.
 
-    The result is a new revision. Data is not rolled back, and never leaves its volume.
+    That includes its release, files and secrets. The result is a new revision. Data is not rolled
+    back, and never leaves its volume.
 
     \b
     Example: as root
@@ -129,12 +137,9 @@ def rollback(run: Run, words: list[str]) -> None:
     recipe, service = _require_service(words[0], change.configured)
 
     target = _find_revision(service, words[1]) if words[1:] else _find_previous(service)
-    irreversible = target.values.keys() & service.spec_type.irreversible_keys
-    present = {name: text_of(service.running.values.get(name, "")) for name in irreversible}
-
-    values = service.with_texts(target.values, present)
-    target = target._replace(values=values, cause=f"rollback to {target.number}")
-    _update(run, change, recipe, service, target)
+    values = service.keep_irreversible(target.values)
+    change.update(recipe, service, values, target.detected, f"rollback to {target.number}")
+    _commit(change)
 
 
 def _find_revision(service: StoredService, number: str) -> Revision:
@@ -156,27 +161,58 @@ def _find_previous(service: StoredService) -> Revision:
         )
         raise Failed(text, hint)
 
-    if len(service.revisions) < 2:
-        raise Failed(f"{id} has no earlier revision")
-    return service.revisions[-2]
+    # After a failed deploy, the two newest entries are that deploy and the cluster's way back.
+    current = service.revisions[-1]
+    for revision in reversed(service.revisions[:-1]):
+        is_same = (revision.values, revision.detected) == (current.values, current.detected)
+        if not (revision.failure or is_same):
+            return revision
+    raise Failed(f"{id} has no earlier revision")
 
 
-def _update(
-    run: Run,
-    change: ServiceChange,
-    recipe: Recipe[RecipeSpec],
-    service: StoredService,
-    target: Revision,
-) -> None:
-    manual = ManualChanges.OVERWRITE if run.flag("overwrite") else ManualChanges.KEEP
-    values = {**target.values, "id": service.id}
-    planned = change.define(recipe, values, service, manual, detected=target.detected)
-    if planned.merge.has_changed or not service.has_values(target.values):
-        change.store(planned, target.values, target.cause)
-
+def _commit(change: ServiceChange) -> None:
     change.complete()
     change.check()
     change.commit()
+
+
+@command.verb("exec", usage="ID COMMAND...", intent=Intent.WAITS_ITSELF)
+def execute(run: Run, words: list[str]) -> None:
+    """Run a command where an application's data is, as its user and with its environment.
+
+    Input, output and the exit status are passed on. No shell expands the arguments. It works while
+    the program is stopped, if that has a volume.
+
+    \b
+    Example: as root
+        pcsx app exec shop -- sqlite3 /var/lib/shop/shop.db
+    """
+    from pcsx.shell.services.app import execution
+
+    run.live_only("the command runs on a node")
+    if run.as_json:
+        raise args.wrong_words("--json does not apply, because the output is the command's own")
+
+    configured = ResourceIndex(unseal(run.cib()))
+    _, service = _require_service(words[0], configured)
+    if not isinstance(service.spec, AppSpec):
+        raise Failed(f"{service.id} is not an application from the recipe app")
+    execution.execute(run, service.spec, configured, words[1:])
+
+
+@command.verb("end-trial", usage="ID TRIAL", intent=Intent.CONFIG)
+def end_trial(run: Run, words: list[str]) -> None:
+    """Roll back a revision that has failed, for the reason on standard input.
+
+    The cluster runs this command itself.
+    """
+    from pcsx.shell.services.app.failed_trial import roll_back
+
+    run.live_only("it ends a trial of the cluster")
+    roll_back(run, words[0], words[1], sys.stdin.read())
+
+
+command.commands["end-trial"].hidden = True
 
 
 @command.verb("history", usage="ID", intent=Intent.READS, options=_SHOW_SECRETS)
@@ -198,32 +234,51 @@ def history(run: Run, words: list[str]) -> None:
                 "number": revision.number or None,
                 "time": revision.time or None,
                 "cause": revision.cause,
-                "values": _show(run, revision.values),
+                "values": to_plain(_show(run, revision.values)),
+                "failure": revision.failure or None,
             }
             for revision in revisions
         ]
     )
-    for line in _format_history(run, revisions):
+    for line in _format_history(run, service, revisions):
         run.print(line)
 
 
-def _format_history(run: Run, revisions: Sequence[Revision]) -> list[str]:
+def _format_history(run: Run, service: StoredService, revisions: Sequence[Revision]) -> list[str]:
     width = max(len(revision.cause) for revision in revisions)
     lines = []
     for older, revision in pairwise([Revision(0, "", "", {}, {}), *revisions]):
-        before = {name: text_of(value) for name, value in older.values.items()}
-        after = {name: text_of(value) for name, value in revision.values.items()}
-        changed = {
-            name: after.get(name, "")
-            for name in before | after
-            if before.get(name) != after.get(name)
-        }
-        changes = " ".join(f"{name}={value}" for name, value in _show(run, changed).items())
+        changes = _describe_changes(run, older.values, revision.values)
+        contents = service.spec_type.list_new_contents(older.detected, revision.detected)
+        if contents:
+            changes = f"{changes} ({', '.join(contents)})".lstrip()
 
         time = _format_time(revision.time)
         line = f"{revision.number or '-':>3}  {time:<19}  {revision.cause:<{width}}  {changes}"
         lines.append(one_line(line).rstrip())
+        if revision.failure:
+            lines.append(f"     It failed, because {one_line(revision.failure.splitlines()[0])}.")
     return lines
+
+
+def _describe_changes(run: Run, before: Values, after: Values) -> str:
+    old = _flatten(before)
+    new = _flatten(after)
+    shown = _flatten(_show(run, after))
+    return " ".join(
+        f"{name}={shown.get(name, '')}" for name in old | new if old.get(name) != new.get(name)
+    )
+
+
+def _flatten(values: Values) -> dict[str, str]:
+    """Return *values* as `pcsx app set` takes them."""
+    texts: dict[str, str] = {}
+    for name, value in values.items():
+        if isinstance(value, Table):
+            texts |= {f"{name}.{entry}": text for entry, text in value.items()}
+        else:
+            texts[name] = text_of(value)
+    return texts
 
 
 def _format_time(text: str) -> str:

@@ -18,8 +18,10 @@ from pcsx.services.app.readiness import UNWATCHED, is_unwatched
 from pcsx.services.virtual_ip.build import NONE
 from pcsx.shell.services.app.survey_data import check_data_choice
 from pcsx.shell.services.compose.survey import check_launcher, resolve_stack
+from pcsx.shell.services.deployment.inputs import read_inputs
+from pcsx.shell.services.deployment.staging import stage_deployment
 from pcsx.shell.services.job.survey import resolve_job
-from pcsx.shell.services.recipes.recipe import Replicas, Site
+from pcsx.shell.services.recipes.recipe import LocalInputs, Replicas, Site
 from pcsx.shell.services.virtual_ip.recipe import AddressRecipe
 from pcsx.shell.services.volume.survey import resolve_volume
 from pcsx.text.listing import listed
@@ -31,9 +33,13 @@ _SHELL_SCRIPT: Final = r"\b(ba|da|a|z|k)?sh\s+(-\w+\s+)*-\w*c\s"
 
 
 class _AppRecipe(AddressRecipe[AppSpec]):
+    def read_inputs(self, spec: AppSpec, previous: AppSpec | None, inputs: LocalInputs) -> AppSpec:
+        return read_inputs(spec, previous, inputs)
+
     def resolve(self, spec: AppSpec, site: Site) -> AppSpec:
         spec = resolve_job(super().resolve(spec, site), site)
         spec.describe_server()  # invalid values are refused before the nodes are searched
+        spec = stage_deployment(spec, site)
 
         extra_bytes = 0
         source = spec.source

@@ -2,23 +2,24 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from functools import cache, cached_property
+from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from pcsx.apps.configured import ResourceIndex, list_ids
 from pcsx.apps.keys import Values
 from pcsx.apps.merge import ManualChanges, ThreeWayMerge
-from pcsx.apps.revisions import Revision, ServiceHistory, find_renamed, write_history
+from pcsx.apps.revisions import Revision, RevisionTrial, ServiceHistory, find_renamed, write_history
 from pcsx.apps.spec import RecipeSpec, ServiceSpec
 from pcsx.apps.stored import StoredService
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.nodes import remote_names
 from pcsx.cib.edit.properties import set_properties
 from pcsx.cib.editable import Element, unseal
-from pcsx.cib.properties.options import REVISIONS
+from pcsx.cib.properties.options import REVISIONS, ROLLED_BACK
 from pcsx.cib.security.access import is_enabled
 from pcsx.errors import Failed, Finding, Refused, Severity
 from pcsx.readiness.check_results import PORT_IN_USE
@@ -30,8 +31,10 @@ from pcsx.shell.crm.workspace import Workspace
 from pcsx.shell.editing.session import Session
 from pcsx.shell.nodes.readiness import check_start_readiness, local_data_findings
 from pcsx.shell.services.databases.recipe import DatabaseRecipe
-from pcsx.shell.services.recipes.recipe import Recipe, Replicas, Site
+from pcsx.shell.services.recipes.recipe import LocalInputs, Recipe, Replicas, Site
+from pcsx.shell.services.recipes.shipping import Shipper
 from pcsx.shell.services.recipes.survey import NodeSurvey
+from pcsx.shell.services.recipes.trials import TrialStarter, require_passed
 from pcsx.text.listing import listed
 
 if TYPE_CHECKING:
@@ -57,6 +60,11 @@ class PlannedService:
     """They are reported when the whole change is checked."""
     survey: NodeSurvey[RecipeSpec] | None = None
     adoption: DatabaseAdoption | None = None
+    trial: RevisionTrial | None = None
+
+    @property
+    def is_unprepared(self) -> bool:
+        return self.survey is not None and self.survey.site.is_unprepared
 
     @property
     def is_new(self) -> bool:
@@ -73,12 +81,35 @@ class ServiceChange:
         self.configured = ResourceIndex(session.workspace.root)
         self._planned: list[PlannedService] = []
         self._cib = session.base
+        self.shipper = Shipper(run)
+        self._trials = TrialStarter(run, session.base, self.shipper)
         self._facts_of = cache(machine_facts.facts_of)
 
         # Only the nodes that run a service need its agent.
         session.tolerated_codes = ("agent-unknown",)
         # A recipe compares the nodes' data itself, and lets the user choose between them.
         run.accept_error("volume-source")
+
+    def read_inputs(
+        self,
+        recipe: Recipe[RecipeSpec],
+        values: Values,
+        previous: StoredService | None,
+        *,
+        directory: Path = Path(),
+        rereads: Collection[str] | None = None,
+        secrets: Mapping[str, str] | None = None,
+    ) -> Values:
+        """Read the local files that *values* name, and return the resolved keys for `define`."""
+        id = {"id": previous.id} if previous else {}
+        spec = recipe.spec_type.from_values({**values, **id})
+        inputs = LocalInputs(
+            directory, self._session.base, rereads, secrets or {}, self.shipper.uploads
+        )
+        is_known = previous is not None and not previous.is_assumed
+        return recipe.read_inputs(
+            spec, previous.spec if previous and is_known else None, inputs
+        ).list_resolved()
 
     def define(
         self,
@@ -91,10 +122,12 @@ class ServiceChange:
     ) -> PlannedService:
         """Create the service with *values*, among them its id, or update the *previous* one.
 
-        The *detected* defaults of an earlier revision are used instead of today's.
+        The *detected* values are from `read_inputs`, or those of an earlier revision.
         """
         requested = recipe.spec_type.from_values(values)
-        site = Site(self.configured, self._select_nodes(requested), self._read_cib)
+        site = Site(
+            self.configured, self._select_nodes(requested), self._read_cib, shipper=self.shipper
+        )
         if previous and manual is ManualChanges.KEEP:
             site.previous = previous.spec
 
@@ -120,7 +153,7 @@ class ServiceChange:
         )
 
         # The checks must see the configuration as it was.
-        if self._run.is_live:
+        if self._run.is_live and not site.is_unprepared:
             planned.findings += list(_check_prerequisites(planned, survey, values))
         return self._merge(planned)
 
@@ -128,6 +161,22 @@ class ServiceChange:
         """Leave *service* as it is without asking any node, but report its manual changes."""
         merge = ThreeWayMerge(self.configured, service.base, ManualChanges.KEEP)
         return self._merge(PlannedService(recipe, service.spec, service.base, merge, service))
+
+    def update(
+        self,
+        recipe: Recipe[RecipeSpec],
+        service: StoredService,
+        values: Values,
+        detected: Values,
+        cause: str,
+    ) -> None:
+        """Give *service* the next revision, unless that would be the same."""
+        manual = ManualChanges.OVERWRITE if self._run.flag("overwrite") else ManualChanges.KEEP
+        planned = self.define(
+            recipe, {**values, "id": service.id}, service, manual, detected=detected
+        )
+        if planned.merge.has_changed or not service.has_values(values):
+            self.store(planned, values, cause)
 
     def _merge(self, planned: PlannedService) -> PlannedService:
         merge = planned.merge
@@ -138,7 +187,9 @@ class ServiceChange:
         self._run.wanted.names.update(list_ids(planned.elements), planned.spec.dependencies)
         return planned
 
-    def store(self, planned: PlannedService, values: Values, cause: str) -> None:
+    def store(
+        self, planned: PlannedService, values: Values, cause: str, *, has_trial: bool = True
+    ) -> None:
         """Store the user's *values* as the newest revision of *planned*, unless that is a shape."""
         if not isinstance(planned.spec, ServiceSpec):
             return
@@ -155,8 +206,23 @@ class ServiceChange:
         now = f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}"
         revisions = planned.previous.list_revisions_before(values, now) if planned.previous else []
         number = revisions[-1].number + 1 if revisions else 1
-        revisions.append(Revision(number, now, cause, values, planned.detected))
+        if has_trial and revisions and planned.previous:
+            planned.trial = self._begin_trial(planned, planned.previous, revisions[-1].number)
+
+        revisions.append(Revision(number, now, cause, values, planned.detected, planned.trial))
         write_history(self.configured, ServiceHistory(planned.recipe.name, id, revisions))
+        self.configured.remove_meta(id, ROLLED_BACK)
+
+    def _begin_trial(
+        self, planned: PlannedService, previous: StoredService, running_number: int
+    ) -> RevisionTrial | None:
+        spec = planned.spec
+        if not (isinstance(spec, ServiceSpec) and spec.can_return_to(previous.spec)):
+            return None
+        # Even a revision that changes no resource must carry on the trial of the one before.
+        if not (planned.merge.has_changed or previous.revisions[-1].trial):
+            return None
+        return self._trials.begin(spec.id, self.configured, running_number)
 
     @cached_property
     def _would_disclose_revisions(self) -> bool:
@@ -244,8 +310,11 @@ class ServiceChange:
         """Report all findings, and raise `Refused` if there are errors."""
         findings = [finding for planned in self._planned for finding in planned.findings]
         changed = [planned for planned in self._services if planned.merge.has_changed]
-        if changed:
-            findings += self._check_readiness(changed, findings)
+        if unprepared := [planned for planned in changed if planned.is_unprepared]:
+            self._run.accept_error("cannot-start")
+            self._run.note(_describe_unprepared(unprepared), code="not-checked")
+        if checked := [planned for planned in changed if not planned.is_unprepared]:
+            findings += self._check_readiness(checked, findings)
 
         try:
             self._run.judge(findings)
@@ -288,6 +357,12 @@ class ServiceChange:
         is_dry_run = run.flag("dry-run")
         is_awaited = bool(self._services) and run.wait_s is not None and not is_dry_run
 
+        # The nodes may lack the files of an unchanged service, as after a restore.
+        if self.shipper.is_active:
+            self.shipper.upload()
+        if self._open_trials:
+            run.leave_verification_to_cluster()
+
         adoption = next((planned.adoption for planned in self._planned if planned.adoption), None)
         if adoption and not is_dry_run:
             adoption.commit(self._session)
@@ -297,11 +372,23 @@ class ServiceChange:
 
         if is_awaited:
             self._wait()
+        elif self._open_trials:
+            names = listed(list(self._open_trials))
+            run.note(f"If the new revision of {names} fails, the cluster rolls it back.")
 
         for planned in self._planned:
             if planned.is_new and run.changed and not (planned.adoption or is_dry_run):
                 for advice in planned.recipe.advise(planned.spec):
                     run.print(advice)
+
+    @property
+    def _open_trials(self) -> dict[str, str]:
+        """The id of each trial that this change begins, by its service."""
+        return {
+            planned.spec.id: planned.trial["id"]
+            for planned in self._planned
+            if planned.trial and isinstance(planned.spec, ServiceSpec)
+        }
 
     def _wait(self) -> None:
         from pcsx.shell.services.recipes.coming_up import ComingUp
@@ -315,12 +402,28 @@ class ServiceChange:
 
         if self._run.changed:
             self._run.mark_acted()
-        ComingUp(self._run, _ids_of(self._services), find_awaited).wait()
+        if self._open_trials:
+            require_passed(self._run, self._open_trials)
+
+        changed = [planned for planned in self._services if planned.merge.has_changed]
+        is_verified = all(planned.trial for planned in changed)
+        coming_up = ComingUp(self._run, _ids_of(self._services), find_awaited)
+        coming_up.wait(is_verified=bool(changed) and is_verified)
 
         # Report the data that a program has turned out to keep on its node.
-        changed = [planned for planned in self._services if planned.merge.has_changed]
-        if programs := [planned for planned in changed if planned.recipe.may_keep_local_data]:
+        if programs := [
+            planned
+            for planned in changed
+            if planned.recipe.may_keep_local_data and not planned.trial
+        ]:
             self._run.judge(local_data_findings(_ids_of(programs)))
+
+
+def _describe_unprepared(services: list[PlannedService]) -> str:
+    names = listed(
+        [planned.spec.id for planned in services if isinstance(planned.spec, ServiceSpec)]
+    )
+    return f"The nodes were not checked for {names}, because a dry run sends them no files."
 
 
 def _ids_of(services: list[PlannedService]) -> set[str]:

@@ -57,10 +57,13 @@ class ComingUp:
         self._route_faults: list[str] = []
         """Why addresses do not point to their service. Their start succeeds regardless."""
 
-    def wait(self) -> None:
-        """Return when the service is up; raise `Failed` or `TimedOut` if it does not come up."""
+    def wait(self, *, is_verified: bool = False) -> None:
+        """Return when the service is up; raise `Failed` or `TimedOut` if it does not come up.
+
+        If it *is_verified*, the cluster has already seen that it stays up and answers.
+        """
         try:
-            self._wait_until_up()
+            self._wait_until_up(is_verified=is_verified)
         except PcsxError:
             with suppress(PcsxError):  # it must not replace the error
                 work = read_now(self._run.source.cib())
@@ -68,7 +71,7 @@ class ComingUp:
                     self._run.note(line)
             raise
 
-    def _wait_until_up(self) -> None:
+    def _wait_until_up(self, *, is_verified: bool) -> None:
         wait_only_for_affected(self._run, self._run.wanted)
         while True:
             is_idle = self._poll()
@@ -96,9 +99,11 @@ class ComingUp:
                 "\n".join(self._route_faults), "The cluster keeps trying; see pcsx status."
             )
 
-        if self._run.changed and any(
-            unit_of_resource(rsc.agent, rsc.id) for rsc in self._instances
-        ):
+        if is_verified:
+            return
+
+        has_unit = any(unit_of_resource(rsc.agent, rsc.id) for rsc in self._instances)
+        if self._run.changed and has_unit:
             self._require_stable()
         self._warn_if_unreached()
 

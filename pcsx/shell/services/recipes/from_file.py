@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from pathlib import Path
 
 from pcsx.apps.configured import list_ids
 from pcsx.apps.keys import with_secrets_of
@@ -25,8 +26,10 @@ from pcsx.shell.services.recipes.change import (
 class FileChange(ServiceChange):
     """The change that makes the services match the file with this *text*."""
 
-    def __init__(self, run: Run, session: Session, text: str) -> None:
+    def __init__(self, run: Run, session: Session, text: str, directory: Path) -> None:
+        """The files that it names are relative to *directory*."""
         super().__init__(run, session)
+        self._directory = directory
         self._file = ServiceFile(text, RECIPES)
         self._overwrites = run.flag("overwrite")
 
@@ -69,14 +72,18 @@ class FileChange(ServiceChange):
         if service and is_known and not self._overwrites:
             kept, conflicts = service.compare_manual(values)
 
-        is_same = service is not None and is_known and service.has_values(values)
+        wanted = service.with_texts(values, kept) if service else values
+        wanted = {**wanted, "id": table.id}
+        resolved = self.read_inputs(recipe, wanted, service, directory=self._directory)
+
+        has_same_files = service is not None and resolved == service.spec.list_resolved()
+        is_same = service is not None and is_known and service.has_values(values) and has_same_files
         if service and is_same and not self._overwrites:
             planned = self.keep(recipe, service)
         else:
-            wanted = service.with_texts(values, kept) if service else values
             overwrites = self._overwrites or (service is not None and service.is_assumed)
             manual = ManualChanges.OVERWRITE if overwrites else ManualChanges.KEEP
-            planned = self.define(recipe, {**wanted, "id": table.id}, service, manual)
+            planned = self.define(recipe, wanted, service, manual, detected=resolved)
 
         planned.findings += self._check_manual_changes(planned, service, list(kept), conflicts)
         if planned.merge.has_changed or not is_same:

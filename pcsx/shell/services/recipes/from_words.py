@@ -34,7 +34,8 @@ def run_recipe(run: Run, recipe: Recipe[RecipeSpec], texts: Texts) -> None:
     # An operator or an older release may have omitted the health checks.
     adds_checks = recipe.is_declarative or run.flag("update")
     manual = ManualChanges.OVERWRITE if adds_checks else ManualChanges.OVERWRITE_EXCEPT_CHECKS
-    planned = change.define(recipe, {**values, **id}, service, manual)
+    resolved = change.read_inputs(recipe, {**values, **id}, service)
+    planned = change.define(recipe, {**values, **id}, service, manual, detected=resolved)
 
     if planned.existing and not run.flag("idempotent"):
         hint = (
@@ -44,7 +45,8 @@ def run_recipe(run: Run, recipe: Recipe[RecipeSpec], texts: Texts) -> None:
 
     merge = planned.merge
     if merge.has_changed:
-        change.store(planned, values, "recipe")
+        # A playbook for 0.7.0 expects that its change stays.
+        change.store(planned, values, "recipe", has_trial=bool(resolved))
     change.complete()
 
     # Without --update, other recipes still add what is missing.

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import Generic, TypeVar
 
 from pcsx.apps.configured import ResourceIndex
@@ -14,10 +15,33 @@ from pcsx.common.health import ReplicaState
 from pcsx.errors import Finding
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
+from pcsx.shell.services.recipes.shipping import Shipper, Upload
 
 SpecT = TypeVar("SpecT", bound=RecipeSpec)
 Replicas = Mapping[str, Sequence[ReplicaState]]
 """What the instances of each primitive report."""
+
+
+@dataclass
+class LocalInputs:
+    """What a command offers to a service that reads files, which are relative to *directory*."""
+
+    directory: Path
+    cib: Cib
+    rereads: Collection[str] | None
+    """The keys whose files to read even if their names have not changed; None for all."""
+    new_secrets: Mapping[str, str]
+    """Digests by name."""
+    uploads: dict[str, Upload]
+    """It adds what it has read."""
+
+    def is_reread(self, name: str) -> bool:
+        return self.rereads is None or name in self.rereads
+
+    def has_failed(self, id: str) -> bool:
+        from pcsx.shell.output.running import read_now
+
+        return any(failure.rsc.base_id == id for failure in read_now(self.cib).failures)
 
 
 @dataclass
@@ -31,6 +55,9 @@ class Site:
     previous: RecipeSpec | None = None
     """What the service has now, unless it is new or to be overwritten."""
     findings: list[Finding] = field(default_factory=list)
+    shipper: Shipper | None = None
+    is_unprepared: bool = False
+    """Whether a dry run has left out what the nodes would get first, so that checks would fail."""
 
     @property
     def cib(self) -> Cib | None:
@@ -60,6 +87,10 @@ class Recipe(Generic[SpecT]):
     @property
     def name(self) -> str:
         return self.spec_type.recipe
+
+    def read_inputs(self, spec: SpecT, previous: SpecT | None, inputs: LocalInputs) -> SpecT:
+        """Return *spec* with the resolved keys that follow from this machine's files."""
+        return spec
 
     def detect(self, spec: SpecT, node: MachineFacts) -> Texts:
         """Return the defaults that suit one node, for the keys that the user may have omitted."""

@@ -45,11 +45,17 @@ class NodeSurvey(Generic[SpecT]):
         return [node.name for node in self._nodes if node.name not in self._unreachable]
 
     def resolve(self, values: Values) -> SpecT:
-        """Return the complete specification with the user's *values*, or raise `Refused`."""
-        spec = self._add_defaults(values).recall(self.site.configured)
+        """Return the complete specification with *values*, or raise `Refused`."""
+        keys = self._recipe.spec_type.keys_by_name()
+        resolved = {
+            name: values[name] for name in values if name in keys and keys[name].is_resolved
+        }
+        chosen = {name: values[name] for name in values if name not in resolved}
+
+        spec = self._add_defaults(chosen, resolved).recall(self.site.configured)
         return self._recipe.resolve(spec, self.site)
 
-    def _add_defaults(self, values: Values) -> SpecT:
+    def _add_defaults(self, values: Values, resolved: Values) -> SpecT:
         spec_type = self._recipe.spec_type
         defaults_by_node = self._query_all(
             partial(self._recipe.detect, spec_type.from_values(values))
@@ -67,7 +73,7 @@ class NodeSurvey(Generic[SpecT]):
             defaults |= node_defaults
 
         try:
-            return spec_type.from_values({**spec_type.parse_texts(defaults), **values})
+            return spec_type.from_values({**spec_type.parse_texts(defaults), **values}, resolved)
         except Refused as refusal:
             raise Refused([*map(_blame_default, refusal.findings)]) from None
 

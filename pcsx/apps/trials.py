@@ -1,0 +1,141 @@
+"""The *trial* of a new revision: the cluster watches it, and rolls it back unless it works.
+
+A trial is stored with its revision, so it does not depend on the command that began it. It is over
+once its id is in the meta attribute `PASSED`, or the revision has been rolled back.
+"""
+
+from __future__ import annotations
+
+import zlib
+from collections.abc import Iterator
+from contextlib import suppress
+from enum import Enum, auto
+from typing import Final, NamedTuple
+
+from pcsx.apps.configured import ResourceIndex
+from pcsx.apps.revisions import RevisionTrial, read_history
+from pcsx.cib.properties.options import PASSED_TRIALS, REVISIONS
+from pcsx.cib.resources.health_checks import FAILS, HOLDS, configured
+from pcsx.errors import Failed
+from pcsx.pe.model import FailedOperation, Primitive, Role, WorkingSet
+from pcsx.pe.transition import REPORTED
+
+_PASSED_MAX: Final = 10
+"""The ids of earlier trials stay, so that an undo does not begin one again."""
+
+
+class OpenTrial(NamedTuple):
+    """The *trial* of the newest revision of *app*, which has this *number*."""
+
+    app: str
+    number: int
+    trial: RevisionTrial
+
+
+def find_trial(index: ResourceIndex, app: str) -> OpenTrial | None:
+    meta = index.meta(app)
+    if '"trial":{' not in meta.get(REVISIONS, ""):  # much faster than parsing it
+        return None
+
+    with suppress(Failed):  # the commands that need the revisions report their damage
+        if history := read_history(index, app):
+            newest = history.revisions[-1]
+            if newest.trial and newest.trial["id"] not in meta.get(PASSED_TRIALS, "").split():
+                return OpenTrial(app, newest.number, newest.trial)
+    return None
+
+
+def list_trials(index: ResourceIndex) -> list[OpenTrial]:
+    trials = (find_trial(index, resource.id) for resource in index.list_resources())
+    return [trial for trial in trials if trial]
+
+
+def add_passed(index: ResourceIndex, trial: OpenTrial) -> str:
+    """Return the value of `PASSED_TRIALS` that ends *trial*."""
+    ids = [*index.meta(trial.app).get(PASSED_TRIALS, "").split(), trial.trial["id"]]
+    return " ".join(ids[-_PASSED_MAX:])
+
+
+class Health(Enum):
+    WORKING = auto()
+    CHANGING = auto()
+    """It is starting, or waiting for a node or a health check."""
+    DORMANT = auto()
+    """It is disabled or not managed, so nothing can be learned."""
+    FAILED = auto()
+
+
+class TrialVerdict(NamedTuple):
+    health: Health
+    reason: str = ""
+
+
+def list_failure_ids(work: WorkingSet, app: str) -> list[str]:
+    return sorted(map(_identify, _list_failures(work, app)))
+
+
+def _identify(failure: FailedOperation) -> str:
+    operation = failure.operation
+    facts = (failure.rsc.base_id, failure.node.name, operation.task, operation.changed_s)
+    return f"{zlib.crc32(repr(facts).encode()):08x}"
+
+
+def _list_failures(work: WorkingSet, app: str) -> list[FailedOperation]:
+    ids = {member.base_id for member in _list_members(work, app)}
+    return [failure for failure in work.failures if failure.rsc.base_id in ids]
+
+
+def _list_members(work: WorkingSet, app: str) -> list[Primitive]:
+    return list(work.by_id[app].primitives()) if app in work.by_id else []
+
+
+def assess(work: WorkingSet, app: str, known_failures: list[str], *, is_busy: bool) -> TrialVerdict:
+    """Return how *app* is doing. It *is_busy* while the cluster has actions left for it."""
+    members = _list_members(work, app)
+    if not members or any(not rsc.managed or rsc.target_role is Role.STOPPED for rsc in members):
+        return TrialVerdict(Health.DORMANT)
+
+    is_up = all(member.active and not member.failed for member in members)
+    for failure in _list_new_failures(work, app, known_failures):
+        # An address can fail because of its node, and the next node may then succeed.
+        is_program = failure.rsc.base_id in (f"{app}-server", f"{app}-deploy")
+        if is_program or not (is_up or is_busy):
+            return TrialVerdict(Health.FAILED, _describe(failure))
+
+    # The loss of a node says nothing about the revision, whose migration may have run already.
+    if is_busy or not is_up or not all(member.active[0].online for member in members):
+        return TrialVerdict(Health.CHANGING)
+    return _assess_checks(work, members)
+
+
+def _list_new_failures(work: WorkingSet, app: str, known: list[str]) -> Iterator[FailedOperation]:
+    for failure in sorted(_list_failures(work, app), key=lambda item: item.operation.changed_s):
+        # A stop was that of the previous revision.
+        is_relevant = failure.operation.task != "stop" and not failure.hidden_probe
+        if is_relevant and _identify(failure) not in known:
+            yield failure
+
+
+def _describe(failure: FailedOperation) -> str:
+    operation = failure.operation
+    task = "health check" if operation.task == REPORTED else operation.task
+    exit_reason = operation.get("exit-reason")
+    reason = f" ({exit_reason})" if exit_reason else ""
+    return f"the {task} of {failure.rsc.base_id} failed on {failure.node.name}{reason}"
+
+
+def _assess_checks(work: WorkingSet, members: list[Primitive]) -> TrialVerdict:
+    nodes = {member.base_id: member.active[0] for member in members}
+    health = Health.WORKING
+    for entry in configured(work.cib.cib):
+        if entry.resource not in nodes or entry.check.is_warning_only:
+            continue
+
+        node = nodes[entry.resource]
+        result = node.attrs.get(entry.attribute)
+        if result == FAILS:
+            text = f"the health check {entry.check.public_label} is failing on {node.name}"
+            return TrialVerdict(Health.FAILED, text)
+        if result != HOLDS:
+            health = Health.CHANGING
+    return TrialVerdict(health)

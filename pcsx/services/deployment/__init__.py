@@ -1,0 +1,1 @@
+"""What travels with an application: its release, files, variables and secrets."""

@@ -1,0 +1,134 @@
+"""The actions of the deployment agent, which starts just before the application's program.
+
+Clients wait during a stop and a start, so each action imports only what it needs.
+"""
+
+from __future__ import annotations
+
+import os
+import site
+from collections.abc import Callable
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from pcsx.services.deployment.agent.markers import Markers
+from pcsx.services.ocf.call import (
+    NOT_CONFIGURED,
+    NOT_INSTALLED,
+    NOT_RUNNING,
+    OK,
+    ActionFailed,
+    get_parameter,
+    print_exit_reason,
+    run_action,
+)
+
+if TYPE_CHECKING:
+    from pcsx.services.deployment.agent.installation import Installation
+
+
+def _find_markers() -> Markers:
+    return Markers(get_parameter("app"))
+
+
+def _with_installation(work: Callable[[Installation], None]) -> int:
+    site.main()  # the store needs `cryptography`
+    run_dir = os.environ.get("PCSX_RUN_DIR", "/run/pcsx")
+    os.environ.setdefault("PCSX_SOCKET", f"{run_dir}/pcsx.sock")
+
+    from pcsx.errors import PcsxError
+    from pcsx.files.places import StorePlaces
+    from pcsx.files.store import FileStore
+    from pcsx.services.deployment.agent.installation import Installation
+    from pcsx.services.deployment.config import PARAMETERS, Deployment
+
+    try:
+        deployment = Deployment.parse({name: get_parameter(name) for name in PARAMETERS})
+    except ValueError as error:
+        raise ActionFailed(str(error), NOT_CONFIGURED) from None
+
+    try:
+        places = StorePlaces.from_environment()
+    except FileNotFoundError:
+        text = f"this node has not received the files of {deployment.app} yet"
+        raise ActionFailed(text, NOT_INSTALLED) from None
+
+    try:
+        work(Installation(FileStore(places), deployment))
+    except PcsxError as error:
+        raise ActionFailed(str(error)) from None
+    return OK
+
+
+def _start() -> int:
+    def start(installation: Installation) -> None:
+        installation.activate()
+        if installation.deployment.migrate:
+            from pcsx.services.deployment.agent.migration import migrate_once
+
+            migrate_once(installation.deployment)
+
+    return _with_installation(start)
+
+
+def _reload() -> int:
+    def reload(installation: Installation) -> None:
+        from pcsx.services.deployment.agent.hooks import run_reload
+
+        if installation.activate() and installation.deployment.reload:
+            run_reload(installation.deployment)
+
+    return _with_installation(reload)
+
+
+def _validate() -> int:
+    def require_prepared(installation: Installation) -> None:
+        if reason := installation.explain_unprepared():
+            raise ActionFailed(reason, NOT_INSTALLED)
+
+    return _with_installation(require_prepared)
+
+
+def _monitor() -> int:
+    return OK if _find_markers().active.exists() else NOT_RUNNING
+
+
+def _stop() -> int:
+    markers = _find_markers()
+
+    # A start that has timed out leaves its migration running, which must not go on beside another.
+    if markers.hook.exists():
+        from pcsx.services.deployment.agent.hooks import stop_hook
+
+        stop_hook(markers.app, is_kill=os.environ.get("PCSX_KILL") == "1")
+
+    markers.active.unlink(missing_ok=True)
+    has_files = get_parameter("files") or get_parameter("reloaded_files")
+    if has_files and os.environ.get("PCSX_KILL") != "1":
+        _restore_files_if_deleted()
+    return OK
+
+
+def _restore_files_if_deleted() -> None:
+    """After a rollback to a revision without files, the program needs its former ones at once."""
+    from pcsx.services.ocf.tools import call_tool
+
+    path = f"//primitive[@id='{os.environ.get('OCF_RESOURCE_INSTANCE', '')}']"
+    try:
+        if not call_tool("cibadmin", "--query", f"--xpath={path}"):
+            _with_installation(lambda installation: installation.remove_files())
+    except (ActionFailed, OSError) as error:
+        # A failed stop would fence the node. The file service tries again.
+        print_exit_reason(error)
+
+
+def main(action: str) -> int:
+    """Run *action*, and return its exit status."""
+    actions = {
+        "start": _start,
+        "stop": _stop,
+        "monitor": _monitor,
+        "reload-agent": _reload,
+        "validate-all": _validate,
+    }
+    return run_action(action, actions, str(Path(__file__).parent))

@@ -1,0 +1,81 @@
+"""Run an application's `migrate` and `reload` commands, each in a transient systemd unit."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from pcsx.agents.command_unit import hook_unit_name
+from pcsx.common import app_environment
+from pcsx.errors import Failed
+from pcsx.services.deployment.agent.markers import Markers
+from pcsx.services.deployment.config import Deployment
+from pcsx.services.ocf.call import ActionFailed
+from pcsx.system.app_secrets import hide_app_secrets
+from pcsx.system.programs import run_program
+from pcsx.system.transient_units import build_systemd_run
+
+_REASON_MAX: Final = 200
+
+
+def _list_settings(deployment: Deployment) -> list[str]:
+    """Return the unit settings with which a command runs like the application's program."""
+    meta = app_environment.format_meta(deployment.app, deployment.secrets)
+    settings = [f"WorkingDirectory={deployment.directory or '/'}"]
+    if deployment.env_file:
+        settings.append(f"EnvironmentFile={deployment.env_file}")
+    return settings + app_environment.list_unit_settings(meta, Markers(deployment.app).run_dir)
+
+
+def run_migration(deployment: Deployment) -> None:
+    _run(deployment, "migration", deployment.migrate, f"User={deployment.user or 'root'}")
+
+
+def run_reload(deployment: Deployment) -> None:
+    """It runs as root, because most servers are reloaded by a signal or by systemctl."""
+    query = ["systemctl", "show", "--value", "--property=MainPID", "--", deployment.unit]
+    pid = run_program(query).stdout.strip()
+
+    # `kill -HUP 0` would signal the command itself, and report nothing useful.
+    main_pid = [f"Environment=MAINPID={pid}"] if pid not in ("", "0") else []
+    _run(deployment, "reload", deployment.reload, "User=root", *main_pid)
+
+
+def _run(deployment: Deployment, name: str, command: str, *settings: str) -> None:
+    """Raise `Failed` unless *command* succeeds. Its output goes to the journal."""
+    unit = hook_unit_name(deployment.app)
+    marker = Markers(deployment.app).hook
+    argv = build_systemd_run(
+        unit,
+        ["/bin/sh", "-c", command],
+        [*_list_settings(deployment), *settings, f"SyslogIdentifier={deployment.app}-{name}"],
+        f"The {name} of {deployment.app}",
+        "--service-type=oneshot",  # for any other type, SIGTERM counts as a success
+    )
+
+    marker.touch()
+    result = run_program(argv)
+    marker.unlink()
+
+    if result.returncode:
+        output = _read_last_line(f"{deployment.app}-{name}") or result.stderr.strip()
+        reason = f" ({hide_app_secrets(output)[-_REASON_MAX:]})" if output else ""
+        raise Failed(f"the {name} has failed{reason}")
+
+
+def _read_last_line(identifier: str) -> str:
+    run_program(["journalctl", "--sync"])
+    argv = ["journalctl", "--quiet", "--output=cat", "--lines=1", f"--identifier={identifier}"]
+    return run_program([*argv, "--since=-10s"]).stdout.strip()
+
+
+def stop_hook(app: str, *, is_kill: bool) -> None:
+    """End a command that is still running, or raise `ActionFailed`."""
+    unit = hook_unit_name(app)
+    if is_kill:
+        run_program(["systemctl", "kill", "--signal=KILL", "--", unit])
+    run_program(["systemctl", "stop", "--", unit])
+
+    state = run_program(["systemctl", "is-active", "--", unit]).stdout.strip()
+    if state not in ("inactive", "failed"):
+        raise ActionFailed(f"{unit} is {state or 'in an unknown state'} after its stop")
+    Markers(app).hook.unlink(missing_ok=True)

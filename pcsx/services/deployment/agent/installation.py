@@ -1,0 +1,113 @@
+"""Bring one revision of an application's deployment onto this node.
+
+*Preparing* it fetches and unpacks everything, but changes nothing that a running program uses.
+*Activating* it puts its files, variables and secrets in place. Both can be repeated.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from pcsx.files.store import FileStore, MissingObject
+from pcsx.services.deployment.agent import accounts, releases
+from pcsx.services.deployment.agent.environment import write_environment
+from pcsx.services.deployment.agent.installed_files import InstalledFiles
+from pcsx.services.deployment.agent.markers import Markers
+from pcsx.services.deployment.config import Deployment
+
+
+class Installation:
+    """The *deployment* on this node. Its methods raise `Failed` or `OSError`."""
+
+    def __init__(
+        self,
+        store: FileStore,
+        deployment: Deployment,
+        progress: Callable[[str], None] = lambda _text: None,
+    ) -> None:
+        self.deployment = deployment
+        self.markers = Markers(deployment.app)
+        self.files = InstalledFiles(store, deployment.app)
+        self._store = store
+        self._progress = progress
+
+    def explain_unprepared(self) -> str:
+        """Return why a start would have to fetch or create something first; "" if it would not."""
+        deployment = self.deployment
+        is_unpacked = not deployment.release or releases.is_unpacked(deployment)
+        if is_unpacked and not self._list_missing() and accounts.has_user(deployment):
+            return ""
+
+        if self.markers.fault.exists():
+            return self.markers.fault.read_text()
+        return f"this node is still fetching the files of {deployment.app}"
+
+    def _list_missing(self) -> list[str]:
+        deployment = self.deployment
+        return [
+            digest
+            for digest in deployment.digests
+            if not self._store.has(digest)
+            if not (digest == deployment.release and releases.is_unpacked(deployment))
+        ]
+
+    def prepare(self) -> None:
+        self.markers.create_directory()
+        accounts.create_user(self.deployment)
+        self._repair_once(self._fetch_and_unpack)
+
+    def _fetch_and_unpack(self) -> None:
+        if missing := self._list_missing():
+            # Only then, because a usual start must not wait for these imports.
+            from pcsx.files.peers import FilePeers
+            from pcsx.files.transfer import fetch
+
+            for digest in missing:
+                fetch(self._store, FilePeers(), digest, self._progress)
+
+        if self.deployment.release:
+            releases.unpack_release(self._store, self.deployment)
+
+    def _repair_once(self, work: Callable[[], None]) -> None:
+        """The store discards an object that it finds damaged, so a second try fetches it."""
+        try:
+            work()
+        except MissingObject:
+            self._fetch_and_unpack()
+            work()
+
+    def prepare_for_commit(self) -> None:
+        """Prepare it, and create its new files, so that the readiness checks see them."""
+        self.markers.create_directory()
+        self.markers.pending.write_text(self.deployment.fingerprint)
+        self.prepare()
+
+        with self._store.locked(f"app-{self.deployment.app}"):
+            self.markers.pending.write_text(self.deployment.fingerprint)
+            self._repair_once(lambda: self.files.create_missing(self.deployment))
+
+    def activate(self) -> bool:
+        """Put it in place for the program, and return whether a file has changed."""
+        self.prepare()
+        with self._store.locked(f"app-{self.deployment.app}"):
+            self.markers.active.touch()
+            return self._put_in_place()
+
+    def update_standby(self, is_running: Callable[[], bool]) -> bool:
+        """Do the same, unless the program *is_running* here."""
+        self.prepare()
+        with self._store.locked(f"app-{self.deployment.app}"):
+            if is_running() or self.markers.active.exists():
+                return False
+            return self._put_in_place()
+
+    def _put_in_place(self) -> bool:
+        changes = self.files.change_count
+        self._repair_once(lambda: write_environment(self._store, self.deployment))
+        self._repair_once(lambda: self.files.install(self.deployment))
+        releases.point_to_release(self.deployment)
+        return self.files.change_count > changes
+
+    def remove_files(self) -> None:
+        with self._store.locked(f"app-{self.deployment.app}"):
+            self.files.remove_all()

@@ -1,0 +1,56 @@
+"""Run a revision's migration at most once in the whole cluster."""
+
+from __future__ import annotations
+
+import os
+
+from pcsx.catalog.deployment import MIGRATION_PREFIX
+from pcsx.errors import Failed
+from pcsx.services.deployment.config import (
+    MIGRATIONS_SET,
+    Deployment,
+    MigrationRecord,
+    MigrationState,
+)
+from pcsx.services.ocf.records import StoredRecord
+
+
+def migrate_once(deployment: Deployment) -> None:
+    """Return once the data is fit for this revision, or raise `Failed`."""
+    stored = StoredRecord(MIGRATIONS_SET, MIGRATION_PREFIX + deployment.app)
+    node = os.environ.get("PCSX_NODE", "")
+    started = MigrationRecord(deployment.migration, MigrationState.STARTED, node)
+
+    # The claim comes first, so that no node repeats a run that a power cut has ended.
+    while True:
+        text = stored.read()
+        if not _is_due(deployment, text):
+            return
+        if stored.replace(text, str(started)):
+            break
+
+    from pcsx.services.deployment.agent.hooks import run_migration
+
+    try:
+        run_migration(deployment)
+    except Failed:
+        stored.replace(str(started), str(started._replace(state=MigrationState.FAILED)))
+        raise
+    stored.replace(str(started), str(started._replace(state=MigrationState.DONE)))
+
+
+def _is_due(deployment: Deployment, text: str) -> bool:
+    try:
+        record = MigrationRecord.parse(text)
+    except ValueError:
+        raise Failed(f"the property {MIGRATION_PREFIX}{deployment.app} is invalid") from None
+
+    if record.is_unfinished(deployment.migration):
+        outcome = "has failed" if record.state is MigrationState.FAILED else "was interrupted"
+        raise Failed(
+            f"its migration {outcome} on {record.node}, and is not repeated automatically. "
+            "Check the data, and then deploy again"
+        )
+
+    # After a rollback the number is lower, and that migration has run long ago.
+    return deployment.migration > record.number

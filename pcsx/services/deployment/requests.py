@@ -1,0 +1,75 @@
+"""The requests about applications that commands send to the nodes' file services."""
+
+from __future__ import annotations
+
+from typing import Final, TypedDict
+
+FETCH: Final = "fetch"
+PREPARE: Final = "prepare"
+EXECUTE: Final = "execute"
+FOLLOW_JOURNAL: Final = "follow-journal"
+
+INPUT: Final = b"0"
+OUTPUT: Final = b"1"
+ERRORS: Final = b"2"
+"""The first byte of each chunk that a command reads or writes. `INPUT` alone ends its input."""
+
+
+class FetchRequest(TypedDict):
+    """Get these objects from the other nodes."""
+
+    digests: list[str]
+
+
+class Done(TypedDict):
+    pass
+
+
+class PrepareRequest(TypedDict):
+    """Prepare the deployment with *params*, which ends the use of the *replaced_release*."""
+
+    params: dict[str, str]
+    replaced_release: str
+
+
+class Prepared(TypedDict):
+    """What the new revision would replace or leave behind on that node."""
+
+    edited_files: list[str]
+    written_data: list[str]
+
+
+class Terminal(TypedDict):
+    name: str
+    rows: int
+    columns: int
+
+
+class ExecuteRequest(TypedDict):
+    """Run *argv* in a unit with these *settings*, and with those of any *like_unit*."""
+
+    app: str
+    argv: list[str]
+    settings: list[str]
+    like_unit: str
+    environment_meta: str
+    terminal: Terminal | None
+
+
+class CommandExit(TypedDict):
+    status: int
+
+
+class JournalRequest(TypedDict):
+    """Send the journal's entries that have one of the *matches*, from a cursor or from now on."""
+
+    matches: list[str]
+    after_cursor: str
+    since_s: float
+
+
+class JournalEntry(TypedDict):
+    cursor: str
+    time_s: float
+    source: str
+    message: str

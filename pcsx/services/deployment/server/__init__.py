@@ -1,0 +1,1 @@
+"""The part of the file service that serves applications."""

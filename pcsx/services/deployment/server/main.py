@@ -1,0 +1,28 @@
+"""The requests and the background work that the file service gets from this package."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from functools import partial
+
+from pcsx.files.background import Step
+from pcsx.files.channel import Handler, build_handler
+from pcsx.files.store import FileStore
+from pcsx.services.deployment import requests
+from pcsx.services.deployment.server.commands import serve_execute
+from pcsx.services.deployment.server.journal import serve_journal
+from pcsx.services.deployment.server.keeper import DeploymentKeeper, serve_fetch, serve_prepare
+from pcsx.services.deployment.server.trials import TrialWatcher
+
+
+def list_handlers(store: FileStore) -> dict[str, Handler]:
+    return {
+        requests.FETCH: build_handler(requests.FetchRequest, partial(serve_fetch, store)),
+        requests.PREPARE: build_handler(requests.PrepareRequest, partial(serve_prepare, store)),
+        requests.EXECUTE: build_handler(requests.ExecuteRequest, serve_execute),
+        requests.FOLLOW_JOURNAL: build_handler(requests.JournalRequest, serve_journal),
+    }
+
+
+def list_steps(store: FileStore, list_other_digests: Callable[[], Iterable[str]]) -> list[Step]:
+    return [DeploymentKeeper(store, list_other_digests).step, TrialWatcher().step]

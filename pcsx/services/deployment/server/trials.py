@@ -1,0 +1,140 @@
+"""Watches each new revision, and rolls it back unless it works (`apps/trials.py`).
+
+The node that holds a cluster lock does this, so another continues if that node is lost.
+"""
+
+from __future__ import annotations
+
+import os
+import time
+from datetime import UTC, datetime
+from typing import Final
+
+from pcsx.apps.configured import ResourceIndex
+from pcsx.apps.trials import Health, OpenTrial, add_passed, assess, list_trials
+from pcsx.change.impact.verification import Scope
+from pcsx.cib.document import Cib
+from pcsx.cib.editable import unseal
+from pcsx.cib.properties.options import PASSED_TRIALS
+from pcsx.client import Client, Lock
+from pcsx.common.health import STABLE_S
+from pcsx.errors import PcsxError
+from pcsx.files.background import log
+from pcsx.files.peers import FilePeers
+from pcsx.pe.read.working_set import working_set
+from pcsx.protocol import GetCib, Tool
+from pcsx.system.interpreter import python_command
+from pcsx.system.programs import run_program
+
+LOCK: Final = "pcsx-deploys"
+IDLE_S: Final = 30.0
+POLL_S: Final = 0.5
+RETRY_S: Final = 5.0
+_ROLLBACK_TIMEOUT_S: Final = 300
+
+
+class TrialWatcher:
+    def __init__(self) -> None:
+        self._idle_version = ""
+        """The last version of the configuration that had no trial to watch."""
+        self._lock: Lock | None = None
+        self._working_since_s: dict[str, float] = {}
+        """By the trial's id."""
+        self._retry_s: dict[str, float] = {}
+
+    def step(self, client: Client) -> float:
+        """Look at the trials once, and return the seconds until the next look is due."""
+        version = FilePeers().config_version
+        if version == self._idle_version:
+            return IDLE_S
+
+        try:
+            is_watching = self._watch(client)
+        except PcsxError:
+            self._release()
+            raise
+
+        if is_watching:
+            return POLL_S if self._working_since_s else RETRY_S
+        self._release()
+        self._idle_version = version
+        return IDLE_S
+
+    def _release(self) -> None:
+        if self._lock is not None:
+            self._lock.close()
+        self._lock = None
+        self._working_since_s.clear()
+
+    def _watch(self, client: Client) -> bool:
+        """Return whether a trial is under way."""
+        if self._lock is None or self._lock.lost():
+            self._release()
+            if not list_trials(ResourceIndex(unseal(_read_cib(client, bare=True)))):
+                return False
+
+            self._lock = Lock(LOCK)
+            self._lock.acquire()
+
+        cib = _read_cib(client, bare=False)
+        index = ResourceIndex(unseal(cib))
+        wall = datetime.now(UTC)
+        work = working_set(cib, wall)
+
+        is_watching = False
+        for trial in list_trials(index):
+            is_busy = not Scope(frozenset(index.members(trial.app))).is_idle(cib, wall)
+            health, reason = assess(work, trial.app, trial.trial["failures"], is_busy=is_busy)
+            is_watching |= health is not Health.DORMANT
+
+            if self._has_passed(trial, health):
+                _record_pass(client, index, trial)
+            elif health is Health.FAILED:
+                self._roll_back(trial, reason)
+        return is_watching
+
+    def _has_passed(self, trial: OpenTrial, health: Health) -> bool:
+        """A broken program often starts, passes one check, and then exits."""
+        id = trial.trial["id"]
+        if health is not Health.WORKING:
+            self._working_since_s.pop(id, None)
+            return False
+
+        since_s = self._working_since_s.setdefault(id, time.monotonic())
+        return time.monotonic() - since_s >= STABLE_S
+
+    def _roll_back(self, trial: OpenTrial, reason: str) -> None:
+        id = trial.trial["id"]
+        if time.monotonic() < self._retry_s.get(id, 0):
+            return
+        log(f"rolling back revision {trial.number} of {trial.app}, because {reason}")
+
+        # As an agent's change, it would be hidden from `pcsx history`.
+        environment = {name: os.environ[name] for name in os.environ.keys() - {"PCSX_NODE"}}
+        argv = [*python_command(), "-m", "pcsx", "app", "end-trial", trial.app, id]
+        try:
+            result = run_program(argv, stdin=reason, env=environment, timeout_s=_ROLLBACK_TIMEOUT_S)
+            failure = " ".join(result.stderr.split()) if result.returncode else ""
+        except OSError as error:
+            failure = str(error)
+
+        if failure:
+            log(f"cannot roll back {trial.app}: {failure}")
+            self._retry_s[id] = time.monotonic() + RETRY_S
+
+
+def _read_cib(client: Client, *, bare: bool) -> Cib:
+    return Cib.from_bytes(client.call(GetCib(bare=bare, fresh=True))["cib"].encode())
+
+
+def _record_pass(client: Client, index: ResourceIndex, trial: OpenTrial) -> None:
+    words = (
+        f"--resource={trial.app}",
+        "--meta",
+        f"--set-parameter={PASSED_TRIALS}",
+        f"--parameter-value={add_passed(index, trial)}",
+    )
+    # As an agent's change, it is neither in `pcsx history` nor in the way of `pcsx undo`.
+    reply = client.call(Tool("crm_resource", words, (("PCSX_NODE", os.environ["PCSX_NODE"]),)))
+    if reply["status"]:
+        log(f"cannot record that {trial.app} works: {reply['stderr'].strip()}")

@@ -1,0 +1,86 @@
+"""Return an application to the last revision that worked, after its trial has failed.
+
+The service is down meanwhile, so this asks no node, and nothing can refuse it.
+"""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime
+from functools import partial
+
+from pcsx.apps.configured import ResourceIndex
+from pcsx.apps.merge import ManualChanges, ThreeWayMerge
+from pcsx.apps.revisions import Revision, ServiceHistory, write_history
+from pcsx.apps.stored import StoredService
+from pcsx.apps.trials import find_trial
+from pcsx.cib.document import Cib
+from pcsx.cib.editable import seal, unseal
+from pcsx.cib.properties.options import ROLLED_BACK
+from pcsx.errors import Failed
+from pcsx.protocol import Cleanup
+from pcsx.shell.agents.last_output import output_of_failed
+from pcsx.shell.change.temporary import retry
+from pcsx.shell.core.run import Run
+from pcsx.shell.crm.workspace import Workspace
+from pcsx.shell.output.running import read_now
+from pcsx.shell.services.recipes.catalog import find_by_id
+from pcsx.text.plain_text import one_line
+
+
+def roll_back(run: Run, app: str, trial_id: str, reason: str) -> None:
+    """Do nothing if the trial is over, because another deploy or another node has been faster."""
+    base = run.source.newest()
+    workspace = Workspace(unseal(base))
+    configured = ResourceIndex(workspace.root)
+    trial = find_trial(configured, app)
+    found = find_by_id(app, configured)
+    if trial is None or found is None or trial.trial["id"] != trial_id:
+        return
+
+    # First, because the rollback clears the failures that lead to it.
+    reason = one_line(reason)
+    output = output_of_failed(run, read_now(base), configured.members(app))
+
+    _, service = found
+    obsolete = _restore(configured, service, trial.trial["fallback"], "\n".join([reason, *output]))
+    configured.set_meta(app, ROLLED_BACK, reason)
+    configured.generate_ids()
+    workspace.delete(obsolete[::-1])
+
+    command = f"pcsx app rollback {app} {trial.trial['fallback']} (automatically)"
+    run.source.commit(base, seal(base, workspace.root), command, force=("*",))
+    run.mark_changed()
+    _clear_failures(run, run.source.newest(), app)
+
+
+def _restore(
+    configured: ResourceIndex, service: StoredService, number: int, failure: str
+) -> list[str]:
+    """Merge the revision *number*, and store it as the newest. Return the obsolete elements."""
+    target = next((revision for revision in service.revisions if revision.number == number), None)
+    if target is None:
+        raise Failed(f"{service.id} no longer has revision {number}")
+
+    values = service.keep_irreversible(target.values)
+    spec = service.load(target._replace(values=values))
+    merge = ThreeWayMerge(configured, service.base, ManualChanges.KEEP)
+    merge.apply(spec.build_all())
+
+    *earlier, failed = service.revisions
+    now = f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}"
+    restored = Revision(failed.number + 1, now, f"rollback to {number}", values, target.detected)
+    revisions = [*earlier, failed._replace(failure=failure), restored]
+    write_history(configured, ServiceHistory(spec.recipe, service.id, revisions))
+    return merge.obsolete
+
+
+def _clear_failures(run: Run, cib: Cib, app: str) -> None:
+    """The nodes are not at fault, and would otherwise stay banned."""
+    work = read_now(cib)
+    members = ResourceIndex(unseal(cib)).members(app)
+    failures = [failure for failure in work.failures if failure.rsc.base_id in members]
+
+    # After a failed stop the resource may still be active, so a cleanup could run it twice.
+    unsafe = {failure.rsc.base_id for failure in failures if failure.operation.task == "stop"}
+    for id in sorted({failure.rsc.base_id for failure in failures} - unsafe):
+        retry(partial(run.source.call, Cleanup(id, strict=True)))

@@ -1,0 +1,76 @@
+"""`pcsx logs --follow`: print a service's new journal entries from all nodes.
+
+So it needs no notice of a failover. A node that is lost is asked again from where it had got to.
+"""
+
+from __future__ import annotations
+
+import queue
+import threading
+import time
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from datetime import datetime
+from typing import Final, NoReturn
+
+from pcsx.agents.command_unit import hook_unit_name
+from pcsx.agents.invoke import unit_of_resource
+from pcsx.catalog.tables import DEPLOYMENT_AGENTS, SCHEDULED_AGENTS
+from pcsx.cib.edit.read import every_parameter
+from pcsx.errors import PcsxError
+from pcsx.files.peers import FilePeers
+from pcsx.pe.model import Primitive
+from pcsx.services.deployment.requests import FOLLOW_JOURNAL, JournalEntry, JournalRequest
+from pcsx.services.job.config import command_unit
+from pcsx.shell.agents.journal import redact_lines
+from pcsx.shell.core.run import Run
+
+_RETRY_S: Final = 1.0
+
+
+def follow_logs(
+    run: Run, primitives: Iterable[Primitive], only_node: str, since_s: float
+) -> NoReturn:
+    """Print what the services log after the monotonic time *since_s*, until Ctrl-C."""
+    matches = [match for primitive in primitives for match in _list_matches(run, primitive)]
+    entries: queue.Queue[tuple[str, JournalEntry]] = queue.Queue(maxsize=10_000)
+    peers = FilePeers()
+
+    for node in [only_node] if only_node else (*peers.online, *peers.offline):
+        arguments = (node, matches, since_s, entries)
+        threading.Thread(target=_follow_node, args=arguments, daemon=True).start()
+
+    while True:
+        node, entry = entries.get()
+        stamp = datetime.fromtimestamp(entry["time_s"]).astimezone().isoformat(timespec="seconds")
+        for line in redact_lines(run, entry["message"]):
+            run.print(f"{stamp} {node} {entry['source']}: {line}")
+
+
+def _list_matches(run: Run, primitive: Primitive) -> Iterator[str]:
+    id = primitive.base_id
+    unit = unit_of_resource(primitive.agent, id)
+    if primitive.agent in SCHEDULED_AGENTS:
+        unit = command_unit(id)
+    elif primitive.agent in DEPLOYMENT_AGENTS:
+        unit = hook_unit_name(every_parameter(run.cib(), id).get("app", ""))
+
+    if unit:
+        yield from (f"_SYSTEMD_UNIT={unit}", f"UNIT={unit}")
+    else:  # the tag under which OCF agents write to syslog
+        yield f"SYSLOG_IDENTIFIER={primitive.agent[2]}({id})"
+
+
+def _follow_node(
+    node: str, matches: list[str], since_s: float, entries: queue.Queue[tuple[str, JournalEntry]]
+) -> NoReturn:
+    cursor = ""
+    while True:
+        age_s = time.monotonic() - since_s
+        request = JournalRequest(matches=matches, after_cursor=cursor, since_s=age_s)
+        with suppress(PcsxError), FilePeers().request(node, FOLLOW_JOURNAL, request) as channel:
+            while True:
+                entry = channel.receive(JournalEntry)
+                cursor = entry["cursor"]
+                entries.put((node, entry))
+        time.sleep(_RETRY_S)

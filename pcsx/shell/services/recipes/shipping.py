@@ -1,0 +1,90 @@
+"""Send the files of a change to the nodes' file services, before it is committed."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Mapping
+from concurrent.futures import ThreadPoolExecutor
+from functools import cached_property, partial
+from typing import TYPE_CHECKING, NamedTuple, TypeVar
+
+from pcsx.errors import Failed, PcsxError
+from pcsx.services.deployment.requests import FETCH, Done, FetchRequest
+from pcsx.shell.core.run import Run
+
+if TYPE_CHECKING:
+    from pcsx.files.peers import FilePeers
+
+_Reply = TypeVar("_Reply")
+
+
+class Upload(NamedTuple):
+    """An object on this machine, which users know by its *name*."""
+
+    name: str
+    size: int
+    read: Callable[[], Iterable[bytes]]
+
+
+class Shipper:
+    """Sends objects for the command *run*. Its methods need the right to run code."""
+
+    def __init__(self, run: Run) -> None:
+        self.run = run
+        self.uploads: dict[str, Upload] = {}
+        """By digest."""
+
+    @property
+    def is_active(self) -> bool:
+        return self.run.is_live and not self.run.flag("dry-run")
+
+    @cached_property
+    def peers(self) -> FilePeers:
+        from pcsx.files.peers import FilePeers  # most commands must not wait for cryptography
+
+        peers = FilePeers()
+        if not peers.is_upgraded:
+            text = "a release, files, variables and secrets need pcsx 0.8 on all nodes"
+            raise Failed(text, "Finish the upgrade first.")
+        return peers
+
+    def upload(self) -> None:
+        """Put the objects so far into this node's store, from which the others fetch them."""
+        from pcsx.files.transfer import PutRequest, upload
+
+        while self.uploads:
+            digest, (name, size, read) = self.uploads.popitem()
+            progress = partial(self._report, f"Storing {name}")
+            upload(self.peers, PutRequest(digest=digest, size=size), read, progress)
+
+    def ask_all(
+        self,
+        nodes: Collection[str],
+        action: str,
+        arguments: Mapping[str, object],
+        kind: type[_Reply],
+    ) -> dict[str, _Reply | PcsxError]:
+        """Send a request to all *nodes* at once, and return each one's reply or error."""
+        peers = self.peers
+
+        def ask(node: str) -> _Reply | PcsxError:
+            try:
+                with peers.request(node, action, arguments) as channel:
+                    channel.on_progress = partial(self._report, f"Sending to {node}")
+                    return channel.receive(kind)
+            except PcsxError as error:
+                return error
+
+        # Not in a `with`, which would hold up Ctrl-C until the transfers have ended.
+        threads = ThreadPoolExecutor(32)
+        try:
+            return dict(zip(nodes, threads.map(ask, nodes), strict=True))
+        finally:
+            threads.shutdown(wait=False)
+
+    def replicate(self, digests: list[str]) -> dict[str, PcsxError]:
+        """Have each online node fetch *digests*, and return the errors by node."""
+        replies = self.ask_all(self.peers.online, FETCH, FetchRequest(digests=digests), Done)
+        return {node: reply for node, reply in replies.items() if isinstance(reply, PcsxError)}
+
+    def _report(self, subject: str, text: str) -> None:
+        self.run.progress({"text": f"{subject}: {text}"})
