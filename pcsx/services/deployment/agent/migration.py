@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import os
+import time
+from typing import Final
 
 from pcsx.catalog.deployment import MIGRATION_PREFIX
 from pcsx.errors import Failed
@@ -12,7 +14,11 @@ from pcsx.services.deployment.config import (
     MigrationRecord,
     MigrationState,
 )
+from pcsx.services.ocf.call import ActionFailed
 from pcsx.services.ocf.records import StoredRecord
+
+_ELECTION_S: Final = 120
+_RETRY_S: Final = 0.2
 
 
 def migrate_once(deployment: Deployment) -> None:
@@ -26,17 +32,31 @@ def migrate_once(deployment: Deployment) -> None:
         text = stored.read()
         if not _is_due(deployment, text):
             return
-        if stored.replace(text, str(started)):
+        if _commit(stored, text, started):
             break
+        time.sleep(_RETRY_S)  # this node's copy was behind
 
     from pcsx.services.deployment.agent.hooks import run_migration
 
     try:
         run_migration(deployment)
     except Failed:
-        stored.replace(str(started), str(started._replace(state=MigrationState.FAILED)))
+        _commit(stored, str(started), started._replace(state=MigrationState.FAILED))
         raise
-    stored.replace(str(started), str(started._replace(state=MigrationState.DONE)))
+    _commit(stored, str(started), started._replace(state=MigrationState.DONE))
+
+
+def _commit(stored: StoredRecord, old: str, new: MigrationRecord) -> bool:
+    """Outlast an election. Otherwise the loss of a standby would fail a migration that has run."""
+    until_s = time.monotonic() + _ELECTION_S
+    while True:
+        try:
+            # An attempt that has ended in an error may have been committed all the same.
+            return stored.replace(old, str(new)) or stored.read() == str(new)
+        except ActionFailed:
+            if time.monotonic() > until_s:
+                raise
+            time.sleep(_RETRY_S)
 
 
 def _is_due(deployment: Deployment, text: str) -> bool:

@@ -223,7 +223,11 @@ def history(run: Run, words: list[str]) -> None:
     Example: as root
         pcsx app history shop
     """
-    _, service = _require_service(words[0], ResourceIndex(unseal(run.cib())))
+    from pcsx.apps.trials import find_trial
+
+    configured = ResourceIndex(unseal(run.cib()))
+    _, service = _require_service(words[0], configured)
+    trial = find_trial(configured, service.id)
     revisions = list(service.revisions)
     if service.manual:
         revisions.append(service.running._replace(number=0, time=""))
@@ -235,6 +239,7 @@ def history(run: Run, words: list[str]) -> None:
                 "time": revision.time or None,
                 "cause": revision.cause,
                 "values": to_plain(_show(run, revision.values)),
+                "is_on_trial": trial is not None and trial.number == revision.number,
                 "failure": revision.failure or None,
             }
             for revision in revisions
@@ -242,6 +247,8 @@ def history(run: Run, words: list[str]) -> None:
     )
     for line in _format_history(run, service, revisions):
         run.print(line)
+    if trial:
+        run.print("     The cluster has not seen it working yet, and rolls it back if it fails.")
 
 
 def _format_history(run: Run, service: StoredService, revisions: Sequence[Revision]) -> list[str]:

@@ -1,0 +1,94 @@
+"""What a revision changes on a node, when it does so, and what it keeps."""
+
+from pathlib import Path
+
+import pytest
+
+from pcsx.services.deployment.agent import releases
+from pcsx.system.app_secrets import hide_app_secrets
+
+
+def list_kept(tmp_path):
+    return sorted(path.read_text() for path in tmp_path.glob("replaced/**/*") if path.is_file())
+
+
+def test_preparing_changes_nothing_that_the_program_uses(node, tmp_path):
+    node({"a.conf": "old"}, release="old").activate()
+    node({"a.conf": "new", "b.conf": "new"}, release="new").prepare_for_commit()
+
+    assert (tmp_path / "a.conf").read_text() == "old"
+    assert (tmp_path / "releases/shop/current/serve").read_text() == "old"
+    assert (tmp_path / "b.conf").read_text() == "new"
+
+
+def test_standby_is_updated_but_the_active_node_is_not(node, tmp_path):
+    assert node({"a.conf": "first"}).update_standby(lambda: False)
+    assert not node({"a.conf": "second"}).update_standby(lambda: True)
+
+    node({"a.conf": "first"}).activate()
+    assert not node({"a.conf": "second"}).update_standby(lambda: False)
+    assert (tmp_path / "a.conf").read_text() == "first"
+
+
+def test_rollback_restores_what_was_there_before_the_first_deploy(node, tmp_path):
+    (tmp_path / "a.conf").write_text("original")
+    node({"a.conf": "first", "b.conf": "first"}).activate()
+    node({"a.conf": "second"}).activate()
+    assert not (tmp_path / "b.conf").exists()
+
+    node().activate()
+    assert (tmp_path / "a.conf").read_text() == "original"
+    assert list_kept(tmp_path) == ["original"]
+
+
+def test_edit_stays_until_the_deployed_file_changes_and_is_then_kept(node, tmp_path):
+    same = node({"a.conf": "first"})
+    same.activate()
+    (tmp_path / "a.conf").write_text("hotfix")
+    assert not same.activate() and same.files.list_edited(same.deployment) == []
+
+    adopted = node({"a.conf": "hotfix"})
+    assert adopted.files.list_edited(adopted.deployment) == []
+
+    newer = node({"a.conf": "second"})
+    assert newer.files.list_edited(newer.deployment) == [str(tmp_path / "a.conf")]
+    assert newer.activate() and list_kept(tmp_path) == ["hotfix"]
+
+
+def test_secrets_are_quoted_and_stay_hidden_after_their_replacement(node, tmp_path):
+    node(secrets={"KEY": "Canary-old", "GONE": "Canary-gone"}).activate()
+    node(secrets={"KEY": 'a"$b\nCanary-new', "DER": "\udcff\0"}, env={"N": "4"}).activate()
+
+    directory = tmp_path / "run/apps/shop"
+    assert (directory / "variables").read_text() == 'N="4"\nKEY="a\\"\\$b\nCanary-new"\n'
+    assert sorted(path.name for path in (directory / "credentials").iterdir()) == ["DER", "KEY"]
+    assert hide_app_secrets("Canary-old, Canary-new, Canary") == "********, ********, Canary"
+
+
+def test_node_is_unprepared_until_the_release_is_whole(node, monkeypatch):
+    installation = node(release="code")
+    with monkeypatch.context() as patch, pytest.raises(ZeroDivisionError):
+        patch.setattr(releases, "sync_file_system", lambda _path: 1 / 0)
+        installation.prepare()
+    assert "still fetching" in installation.explain_unprepared()
+
+    installation.prepare()
+    assert installation.explain_unprepared() == ""
+
+
+def test_release_with_written_data_is_never_collected(node, store, monkeypatch):
+    directories = []
+    for text in ("unused", "written", "running", "configured"):
+        installation = node(release=text)
+        installation.prepare() if text == "configured" else installation.activate()
+        directories.append(Path(installation.deployment.release_directory))
+    (directories[1] / "serve").write_text("changed")
+
+    def collect():
+        used = [str(directories[-1])]
+        releases.collect_releases(store, "shop", used, lambda top: any(releases.list_written_files(top)))
+        return [directory.exists() for directory in directories]
+
+    assert collect() == [True] * 4
+    monkeypatch.setattr(releases, "UNUSED_S", -1)
+    assert collect() == [False, True, True, True]

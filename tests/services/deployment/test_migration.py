@@ -1,0 +1,76 @@
+"""A migration begins at most once in the whole cluster."""
+
+import pytest
+
+from pcsx.errors import Failed
+from pcsx.services.deployment.agent import hooks, migration
+from pcsx.services.deployment.config import Deployment
+from pcsx.services.ocf.call import ActionFailed
+
+
+class Cluster:
+    def __init__(self):
+        self.record = ""
+        self.runs = []
+        self.outcome = None
+        self.elections = 0
+
+    def read(self):
+        return self.record
+
+    def replace(self, old, new):
+        is_current = self.record == old
+        if is_current:
+            self.record = new
+        if self.elections:
+            self.elections -= 1
+            raise ActionFailed("no quorum")
+        return is_current
+
+    def run(self, deployment):
+        self.runs.append((deployment.migration, self.record))
+        if self.outcome:
+            raise self.outcome
+
+    def start(self, number):
+        params = {"app": "shop", "migrate_command": "migrate", "migration": str(number)}
+        migration.migrate_once(Deployment.parse(params))
+
+
+@pytest.fixture
+def cluster(monkeypatch):
+    cluster = Cluster()
+    monkeypatch.setenv("PCSX_NODE", "n1")
+    monkeypatch.setattr(migration, "StoredRecord", lambda *_: cluster)
+    monkeypatch.setattr(migration, "_RETRY_S", 0)
+    monkeypatch.setattr(hooks, "run_migration", cluster.run)
+    return cluster
+
+
+def test_restart_and_rollback_do_not_migrate_again(cluster):
+    for number in (1, 1, 2, 1, 2):
+        cluster.start(number)
+    assert cluster.runs == [(1, "1:started:n1"), (2, "2:started:n1")]
+
+
+@pytest.mark.parametrize(
+    ("outcome", "text"), [(Failed("exit 1"), "has failed on n1"), (SystemExit(), "was interrupted")]
+)
+def test_unfinished_migration_blocks_only_its_own_revision(cluster, outcome, text):
+    cluster.start(1)
+    cluster.outcome = outcome
+    with pytest.raises(type(outcome)):
+        cluster.start(2)
+
+    cluster.outcome = None
+    with pytest.raises(Failed, match=text):
+        cluster.start(2)
+    cluster.start(1)
+    cluster.start(3)
+    assert [number for number, _ in cluster.runs] == [1, 2, 3]
+
+
+def test_election_does_not_fail_a_migration(cluster):
+    cluster.elections = 2
+    cluster.start(1)
+    assert (len(cluster.runs), cluster.record) == (1, "1:done:n1")
