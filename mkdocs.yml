@@ -40,6 +40,7 @@ nav:
   - Services:
       - services/recipes.md
       - services/systemd-unit.md
+      - services/deploy.md
       - services/data.md
       - services/containers.md
       - services/jobs.md
@@ -100,6 +101,7 @@ nav:
       - reference/benchmarks.md
   - Internals:
       - internals/ring.md
+      - internals/deploys.md
       - internals/handshakes.md
       - internals/watchdogs.md
       - internals/scheduler.md

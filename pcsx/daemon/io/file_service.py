@@ -16,6 +16,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Final
 
+from pcsx.common.app_environment import app_directory
 from pcsx.daemon.settings import Settings
 from pcsx.files.places import STATE_LINK, StorePlaces
 from pcsx.system import agent_key
@@ -108,4 +109,5 @@ class FileServiceProcess:
     def erase(self) -> None:
         """Delete the stored files, which include the secrets of the cluster that this node left."""
         self._places.key.unlink(missing_ok=True)
-        shutil.rmtree(self._places.root, ignore_errors=True)
+        for directory in (self._places.root, app_directory(self._settings.run_dir, "")):
+            shutil.rmtree(directory, ignore_errors=True)

@@ -24,7 +24,8 @@ options:
     type: str
   src:
     description:
-      - A file on the managed host.
+      - A file on the managed host. Use this if it has C(release) or C(files), which are relative
+        to it.
     type: path
   prune:
     description:
