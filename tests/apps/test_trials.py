@@ -34,14 +34,17 @@ def state(shell):
             f'<lrm_rsc_op id="{id}_last_0" operation="{task}" call-id="1" rc-code="{code}" '
             f'op-status="0" interval="0" last-rc-change="100" transition-key="1:1:0:x"/>'
             "</lrm_resource>"
-            for id, type_, (task, code) in (("shop-ip", "virtual-ip", ip), ("shop-server", "app", server))
+            for id, type_, (task, code) in (
+                ("shop-ip", "virtual-ip", ip),
+                ("shop-server", "app", server),
+            )
         )
         presence = 'in_ccm="true" crmd="online"' if is_online else 'in_ccm="false" crmd="offline"'
         status = (
             f'<status><node_state id="1" uname="n1" {presence} join="member" expected="member">'
             f'<transient_attributes id="1"><instance_attributes id="a">'
             f'<nvpair id="r" name="{check.attribute}" value="{result}"/>'
-            f'</instance_attributes></transient_attributes>'
+            f"</instance_attributes></transient_attributes>"
             f'<lrm id="1"><lrm_resources>{history}</lrm_resources></lrm></node_state></status>'
         )
         text = shell.path.read_text().replace("<status/>", status)
@@ -74,7 +77,9 @@ def test_verdict(state, facts, is_busy, health):
 
 def test_failure_from_before_the_deploy_does_not_count(state):
     work = state(server=("start", 1))
-    assert assess(work, "shop", list_failure_ids(work, "shop"), is_busy=True).health is Health.CHANGING
+    assert (
+        assess(work, "shop", list_failure_ids(work, "shop"), is_busy=True).health is Health.CHANGING
+    )
 
 
 @pytest.fixture

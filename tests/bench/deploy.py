@@ -198,7 +198,9 @@ def measure_large(cluster: Cluster) -> None:
 
     lost, late = (now - then for now, then in zip(_count_heartbeats(lab), before, strict=True))
     print(f"2 GB: {time.time() - began_s:.0f} s; heartbeats lost {lost}, late {late} (goal: 0)")
-    print(f"  growth in MB (goal: at most 100): {json.dumps({n: round(mb) for n, mb in growth.items()})}")
+    print(
+        f"  growth in MB (goal: at most 100): {json.dumps({n: round(mb) for n, mb in growth.items()})}"
+    )
 
 
 def main() -> None:
@@ -214,7 +216,9 @@ def main() -> None:
         _prepare(lab)
 
         first = lab.machines[0]
-        first.run(f"{shop.write_project(SERVICE, 1)} && echo sk_1 | {PCSX} app secret set shop STRIPE_KEY")
+        first.run(
+            f"{shop.write_project(SERVICE, 1)} && echo sk_1 | {PCSX} app secret set shop STRIPE_KEY"
+        )
         _write_release(first, "1MB")
         first.run(APPLY)
 

@@ -93,7 +93,9 @@ def test_failed_migration_runs_once_and_fails_the_command(cluster: Cluster):
 
     assert ran.status == 1 and "the migration has failed" in ran.err and "is running" in ran.err
     assert versions(cluster) == ["1", "1", "1"]
-    assert list_migrations(cluster).count("unmigratable") == list_migrations(cluster).count("1") == 1
+    assert (
+        list_migrations(cluster).count("unmigratable") == list_migrations(cluster).count("1") == 1
+    )
 
 
 def test_changed_file_is_reloaded_and_a_repeat_changes_nothing(cluster: Cluster):

@@ -36,7 +36,10 @@ class DeployStorm:
         self.deploy_s = 0.0
 
     def ask(self) -> dict | None:
-        with contextlib.suppress(OSError, ValueError), self.machines.connect(VIP, PORT, 1) as client:
+        with (
+            contextlib.suppress(OSError, ValueError),
+            self.machines.connect(VIP, PORT, 1) as client,
+        ):
             client.settimeout(2)
             return json.loads(client.makefile().readline())
         return None
@@ -122,7 +125,9 @@ class DeployStorm:
 
     def read_migrations(self) -> Counter[str]:
         logs = (self.machines.folder(node) / "log" for node in self.machines.nodes)
-        return Counter(line for log in logs if log.exists() for line in log.read_text().splitlines())
+        return Counter(
+            line for log in logs if log.exists() for line in log.read_text().splitlines()
+        )
 
 
 def main() -> None:

@@ -125,7 +125,9 @@ def test_programs_reach_blank_standbys(cluster: VolumeCluster):
 def test_each_survives_a_power_cut(cluster: VolumeCluster):
     for node in {cluster.place("site-server"), cluster.place("shop-server")}:
         cluster.machines.cut_power(node)
-        until(lambda node=node: node in cluster.fenced(only_confirmed=True), PATIENCE_S, "fenced", 3)
+        until(
+            lambda node=node: node in cluster.fenced(only_confirmed=True), PATIENCE_S, "fenced", 3
+        )
         await_answers(cluster)
         until(lambda: len(cluster.online()) == 3, PATIENCE_S, f"{node} is back", 3)
         await_second_copy(cluster, cluster.place("shop-server"))

@@ -81,6 +81,10 @@ class MachineFacts:
         self.name = name
         self._ask = cache(ask)
 
+    def forget(self) -> None:
+        """Drop the answers so far, because the node has been changed."""
+        self._ask.cache_clear()
+
     @property
     def distribution(self) -> str:
         """Return `DEBIAN`, `RED_HAT` or `SUSE`, also for their derivatives, or an empty string."""

@@ -46,7 +46,9 @@ def node(store, tmp_path, monkeypatch):
         params = {
             "app": "shop",
             "files": format_assignments(paths),
-            "secrets": format_assignments({name: add(text) for name, text in dict(secrets).items()}),
+            "secrets": format_assignments(
+                {name: add(text) for name, text in dict(secrets).items()}
+            ),
             "env": format_assignments(dict(env)),
             "release": release and add_release(release),
         }

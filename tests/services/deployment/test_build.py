@@ -85,7 +85,9 @@ def test_program_is_in_the_release_from_any_directory(shell):
 
 def test_digest_of_a_file_cannot_confirm_a_guess(shell):
     must_apply(shell, SHOP + SHOP.replace("app.shop", "app.other").replace("/shop/", "/other/"))
-    digests = {params(shell, id)["files"].partition("=")[2] for id in ("shop-deploy", "other-deploy")}
+    digests = {
+        params(shell, id)["files"].partition("=")[2] for id in ("shop-deploy", "other-deploy")
+    }
     assert len(digests) == 2
 
 

@@ -86,7 +86,9 @@ def test_release_with_written_data_is_never_collected(node, store, monkeypatch):
 
     def collect():
         used = [str(directories[-1])]
-        releases.collect_releases(store, "shop", used, lambda top: any(releases.list_written_files(top)))
+        releases.collect_releases(
+            store, "shop", used, lambda top: any(releases.list_written_files(top))
+        )
         return [directory.exists() for directory in directories]
 
     assert collect() == [True] * 4

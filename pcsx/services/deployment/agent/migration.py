@@ -69,7 +69,7 @@ def _is_due(deployment: Deployment, text: str) -> bool:
         outcome = "has failed" if record.state is MigrationState.FAILED else "was interrupted"
         raise Failed(
             f"its migration {outcome} on {record.node}, and is not repeated automatically. "
-            "Check the data, and then deploy again"
+            f"See pcsx logs {deployment.app}, check the data, and then deploy again"
         )
 
     # After a rollback the number is lower, and that migration has run long ago.

@@ -42,6 +42,10 @@ def stage_deployment(spec: AppSpec, site: Site) -> AppSpec:
         shipper.upload()
         # At once, because the checks that follow would report the same as missing files.
         shipper.run.judge(_prepare(spec, site, shipper))
+
+        # Otherwise a new volume would not know of the new user, and belong to root.
+        for node in site.nodes:
+            node.forget()
     else:
         site.is_unprepared = True
     return spec
