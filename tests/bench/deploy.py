@@ -198,9 +198,7 @@ def measure_large(cluster: Cluster) -> None:
 
     lost, late = (now - then for now, then in zip(_count_heartbeats(lab), before, strict=True))
     print(f"2 GB: {time.time() - began_s:.0f} s; heartbeats lost {lost}, late {late} (goal: 0)")
-    print(
-        f"  growth in MB (goal: at most 100): {json.dumps({n: round(mb) for n, mb in growth.items()})}"
-    )
+    print(f"  the daemon grows by {max(growth.values()):.0f} MB (goal: at most 100)")
 
 
 def main() -> None:

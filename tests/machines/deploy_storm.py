@@ -77,7 +77,7 @@ class DeployStorm:
             time.sleep(delay_s)
             self.machines.cut_power_at_once([victim])
 
-            survivor = next(node for node in others + [before["node"]] if node != victim)
+            survivor = next(node for node in (*others, before["node"]) if node != victim)
             self.await_return(victim, survivor)
             ran = command.result()
 

@@ -85,7 +85,7 @@ def test_release_with_written_data_is_never_collected(node, store, monkeypatch):
     (directories[1] / "serve").write_text("changed")
 
     def collect():
-        used = [str(directories[-1])]
+        used = str(directories[-1])
         releases.collect_releases(
             store, "shop", used, lambda top: any(releases.list_written_files(top))
         )

@@ -85,6 +85,7 @@ class Installation:
         with self._store.locked(f"app-{self.deployment.app}"):
             self.markers.pending.write_text(self.deployment.fingerprint)
             self._repair_once(lambda: self.files.create_missing(self.deployment))
+            releases.point_to_release(self.deployment, only_first=True)
 
     def activate(self) -> bool:
         """Put it in place for the program, and return whether a file has changed."""

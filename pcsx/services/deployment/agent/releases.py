@@ -72,12 +72,16 @@ def _create_directories(directory: Path) -> None:
             path.chmod(0o755)
 
 
-def point_to_release(deployment: Deployment) -> None:
+def point_to_release(deployment: Deployment, *, only_first: bool = False) -> None:
+    """Update the link `CURRENT`. With *only_first*, it is created, but never replaced."""
     if not deployment.release:
         return
 
     directory = Path(deployment.release_directory)
     link = directory.with_name(CURRENT)
+    if only_first and link.exists():
+        return
+
     if link.resolve() != directory.resolve():
         temporary = directory.with_name(f".{CURRENT}.new")
         temporary.unlink(missing_ok=True)
@@ -110,9 +114,9 @@ def list_apps() -> list[str]:
 
 
 def collect_releases(
-    store: FileStore, app: str, used: Collection[str], has_data: Callable[[Path], bool]
+    store: FileStore, app: str, used: str, has_data: Callable[[Path], bool]
 ) -> None:
-    """Delete the directories that are not *used*, unless they are new or hold written data."""
+    """Delete all directories but the one that is *used*, unless they are new or hold written data."""
     top = Path(config.RELEASES_ROOT, app)
     if not top.is_dir():
         return
@@ -123,7 +127,7 @@ def collect_releases(
         for directory in list(top.iterdir()):
             if directory.is_symlink() or not directory.is_dir():
                 continue
-            if str(directory) in used or str(directory.resolve()) == running:
+            if str(directory) == used or str(directory.resolve()) == running:
                 continue
 
             is_new = time.time() - directory.stat().st_ctime < UNUSED_S

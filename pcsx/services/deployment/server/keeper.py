@@ -32,7 +32,7 @@ from pcsx.services.deployment.agent import releases
 from pcsx.services.deployment.agent.installation import Installation
 from pcsx.services.deployment.agent.installed_files import InstalledFiles
 from pcsx.services.deployment.agent.markers import Markers
-from pcsx.services.deployment.config import Deployment, list_staged_secrets
+from pcsx.services.deployment.config import SECRETS_SET, Deployment, list_staged_secrets
 from pcsx.services.deployment.requests import FETCH, Done, FetchRequest, Prepared, PrepareRequest
 
 RETRY_S: Final = 10.0
@@ -92,6 +92,11 @@ class DeploymentKeeper:
 
     def _make_pass(self, text: str, peers: FilePeers) -> bool:
         """Return whether nothing is left to do."""
+        # Most clusters have neither, and parsing a large configuration could delay a failover.
+        if not (f'type="{AGENT.type}"' in text or SECRETS_SET in text):
+            nothing = ResourceIndex.from_elements(())
+            return self._attempt("cleanup", self._collect, text, nothing, []) and self._is_settled()
+
         cib = Cib.from_bytes(text.encode())
         index = ResourceIndex(unseal(cib))
         deployments = [
@@ -114,7 +119,11 @@ class DeploymentKeeper:
                 self._attempt(digest[:12], fetch, self._store, peers, digest)
 
         results.append(self._attempt("cleanup", self._collect, text, index, deployments))
-        return all(results) and not any(map(_is_pending, InstalledFiles.list_apps(self._store)))
+        return all(results) and self._is_settled()
+
+    def _is_settled(self) -> bool:
+        """The files of a revision that is never committed must be removed soon."""
+        return not any(map(_is_pending, InstalledFiles.list_apps(self._store)))
 
     def _attempt(self, subject: str, work: Callable[..., None], *arguments: object) -> bool:
         try:
@@ -175,10 +184,10 @@ class DeploymentKeeper:
             used.update(files.list_digests())
 
             if app in by_app or not is_needed:
-                directories = [by_app[app].release_directory] if app in by_app else []
+                release = by_app[app].release_directory if app in by_app else ""
                 is_dispensable = index.meta(app).get(DATA) == DISPENSABLE
                 has_data = partial(_has_data, is_dispensable=is_dispensable)
-                releases.collect_releases(self._store, app, directories, has_data)
+                releases.collect_releases(self._store, app, release, has_data)
 
         self._store.collect(used)
 

@@ -70,13 +70,13 @@ class TrialWatcher:
         """Return whether a trial is under way."""
         if self._lock is None or self._lock.lost():
             self._release()
-            if not list_trials(ResourceIndex(unseal(_read_cib(client, bare=True)))):
+            if not _has_trials(client):
                 return False
 
             self._lock = Lock(LOCK)
             self._lock.acquire()
 
-        cib = _read_cib(client, bare=False)
+        cib = Cib.from_bytes(client.call(GetCib(fresh=True))["cib"].encode())
         index = ResourceIndex(unseal(cib))
         wall = datetime.now(UTC)
         work = working_set(cib, wall)
@@ -123,8 +123,10 @@ class TrialWatcher:
             self._retry_s[id] = time.monotonic() + RETRY_S
 
 
-def _read_cib(client: Client, *, bare: bool) -> Cib:
-    return Cib.from_bytes(client.call(GetCib(bare=bare, fresh=True))["cib"].encode())
+def _has_trials(client: Client) -> bool:
+    text = client.call(GetCib(bare=True, fresh=True))["cib"]
+    # Parsing a large configuration after each change could delay a failover.
+    return "trial" in text and bool(list_trials(ResourceIndex(unseal(Cib.from_bytes(text.encode())))))
 
 
 def _record_pass(client: Client, index: ResourceIndex, trial: OpenTrial) -> None:

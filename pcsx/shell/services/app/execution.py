@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import select
 import sys
 import termios
 import threading
@@ -38,7 +39,8 @@ def execute(run: Run, spec: AppSpec, configured: ResourceIndex, argv: list[str])
     request = _build_request(spec, configured, argv, terminal)
     with FilePeers().request(node, requests.EXECUTE, request) as channel:
         channel.tolerate_slow_reader()
-        threading.Thread(target=_send_input, args=(channel,), daemon=True).start()
+        is_over = threading.Event()
+        threading.Thread(target=_send_input, args=(channel, is_over), daemon=True).start()
 
         try:
             with _raw_terminal() if terminal else nullcontext():
@@ -46,6 +48,8 @@ def execute(run: Run, spec: AppSpec, configured: ResourceIndex, argv: list[str])
             run.set_exit_status(channel.receive(CommandExit)["status"])
         except ConnectionLost as error:
             raise Failed(f"{error}, so the command may not have finished") from None
+        finally:
+            is_over.set()
 
 
 def _find_node(cib: Cib, spec: AppSpec) -> str:
@@ -97,12 +101,20 @@ def _raw_terminal() -> Iterator[None]:
         termios.tcsetattr(0, termios.TCSADRAIN, settings)
 
 
-def _send_input(channel: Channel) -> None:
+def _send_input(channel: Channel, is_over: threading.Event) -> None:
     with suppress(ConnectionLost):  # the command need not read all of it
         with suppress(OSError):  # there is no input
-            while chunk := os.read(0, _READ_BYTES):
+            while chunk := _read_input(is_over):
                 channel.send_data(requests.INPUT + chunk)
         channel.send_data(requests.INPUT)
+
+
+def _read_input(is_over: threading.Event) -> bytes:
+    """A read that still waited after the command's end would take a line from `pcsx shell`."""
+    while not is_over.is_set():
+        if select.select([0], [], [], 0.1)[0] and not is_over.is_set():
+            return os.read(0, _READ_BYTES)
+    return b""
 
 
 def _print_output(channel: Channel) -> None:
