@@ -311,7 +311,7 @@ _pcsx_options() {
         'resource cleanup') printf '%s\n' '--node=' '--strict' ;;
         'resource clear') printf '%s\n' '--promoted' '--master' '--expired' ;;
         'resource config') printf '%s\n' '--output-format=' '--full' '--show-secrets' ;;
-        'resource copy-config') printf '%s\n' '--from=' ;;
+        'resource copy-config') printf '%s\n' '--from=' '--list' ;;
         'resource create') printf '%s\n' '--group=' '--before=' '--after=' '--disabled' '--no-default-ops' '--agent-validation' '--all' ;;
         'resource debug-demote') printf '%s\n' '--full' ;;
         'resource debug-monitor') printf '%s\n' '--full' ;;

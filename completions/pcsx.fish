@@ -617,7 +617,7 @@ function __pcsx_options
         case 'resource config'
             printf '%s\n' '--output-format=	The output format: text, cmd or json.' '--full	Accepted for compatibility; has no effect.' '--show-secrets	Show passwords in clear text.'
         case 'resource copy-config'
-            printf '%s\n' '--from=	Copy the files of this node, and not those of the active one.'
+            printf '%s\n' '--from=	Copy the files of this node, even over newer ones.' '--list	Only list the files that follow the service.'
         case 'resource create'
             printf '%s\n' '--group=	Add the resource to this group.' '--before=	Place the resource before this group member.' '--after=	Place the resource after this group member.' '--disabled	Create the resource in the disabled state.' '--no-default-ops	Add only a monitor operation, instead of the agent\'s default operations.' '--agent-validation	Have the agent validate the parameters.' '--all	Accepted for compatibility; has no effect.'
         case 'resource debug-demote'

@@ -651,7 +651,6 @@ def _is_rename(call: ast.Call) -> bool:
 _WRITES_A_FILE = re.compile(r"""\bwrite(_text|_bytes)?\(|\bdump\(|open\(.*'w""")
 OWN_RENAMES = {
     "pcsx.system.files": "the one atomic write",
-    "pcsx.agents.bundled.config_files": "works through directory descriptors, also for links",
     "pcsx.files.local_files": "works through directory descriptors, also for links",
     "pcsx.agents.bundled.fence_pcsx_demo": "a script that imports nothing from pcsx",
     "pcsx.agents.bundled.http": "the same",
@@ -712,7 +711,6 @@ def test_agents_recognize_a_probe_in_one_place():
 OWN_RUNS = {
     "pcsx.system.programs": "the one way",
     "pcsx.agents.bundled.alert_agent": "a script that imports nothing from pcsx",
-    "pcsx.agents.bundled.config_files": "the same",
     "pcsx.agents.bundled.facts": "the same, for most questions",
     "pcsx.agents.bundled.fence_glue": "the same",
     "pcsx.shell.editing.session": "pipes the configuration through the user's own command line",

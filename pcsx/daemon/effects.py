@@ -46,6 +46,8 @@ class Spawn:
     child: int
     invocation: Invocation
     kind: str = "operation"
+    follows_failure: bool = False
+    """Whether its resource has failed since it was last started or stopped."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -159,6 +161,10 @@ class CheckStarts:
     resources: tuple[str, ...] = ()
     read_committed: Callable[[], Cib] | None = None
     """Set with *resources* if *read* returns a CIB not yet committed (`readiness.prechecks`)."""
+    can_files_follow: bool = False
+    """Whether all nodes have a file service."""
+    is_round: bool = False
+    """Whether *read* returns the committed CIB, so that the file service gets the result."""
 
 
 @dataclass(frozen=True, slots=True)

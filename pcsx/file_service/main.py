@@ -15,6 +15,8 @@ from typing import Final, NoReturn, TypedDict
 
 from pcsx.common.file_access import derive_session_key
 from pcsx.errors import Failed, PcsxError
+from pcsx.file_service.follow.follower import FileFollower
+from pcsx.file_service.follow.local_state import list_followed_digests
 from pcsx.files import transfer
 from pcsx.files.background import describe_error, run_on_changes
 from pcsx.files.channel import Channel, ConnectionLost, Handler, build_handler
@@ -35,12 +37,13 @@ class _Action(TypedDict):
 class FileService:
     """Answers the requests of commands and of other nodes."""
 
-    def __init__(self, store: FileStore) -> None:
+    def __init__(self, store: FileStore, follower: FileFollower) -> None:
         self._strangers = threading.Semaphore(STRANGERS_MAX)
         self._handlers: dict[str, Handler] = {
             transfer.GET: build_handler(transfer.GetRequest, partial(transfer.serve_get, store)),
             transfer.PUT: build_handler(transfer.PutRequest, partial(transfer.serve_put, store)),
             **deployments.list_handlers(store),
+            **follower.list_handlers(),
         }
 
     def accept(self, connection: socket.socket) -> None:
@@ -89,10 +92,13 @@ def main(daemon: socket.socket) -> NoReturn:
     """Serve the connections that arrive on the socket *daemon*, until it is closed."""
     set_process_name("pcsx-files")
     threading.excepthook = _exit_after_bug
-    store = FileStore(StorePlaces.from_environment())
-    service = FileService(store)
+    places = StorePlaces.from_environment()
+    store = FileStore(places)
+    follower = FileFollower(places, find_run_dir(), os.environ["PCSX_NODE"])
+    service = FileService(store, follower)
 
-    for step in deployments.list_steps(store, list):
+    threading.Thread(target=follower.run, daemon=True).start()
+    for step in deployments.list_steps(store, partial(list_followed_digests, places)):
         threading.Thread(target=run_on_changes, args=(step,), daemon=True).start()
 
     while True:

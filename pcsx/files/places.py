@@ -26,6 +26,16 @@ class StorePlaces(NamedTuple):
         return self.state_dir.with_name(f"{self.state_dir.name}-files")
 
     @property
+    def followed(self) -> Path:
+        """What the node knows about the files that follow each resource."""
+        return self.root / "followed"
+
+    @property
+    def replaced(self) -> Path:
+        """The copies of the files that pcsx has replaced."""
+        return self.state_dir.with_name(f"{self.state_dir.name}-replaced")
+
+    @property
     def key(self) -> Path:
         """It is apart from the store, so that a copy of the store reveals no secret."""
         return self.state_dir / "files.key"

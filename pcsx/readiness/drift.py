@@ -1,8 +1,8 @@
 """Compare how a service is set up on each node, to detect configuration drift.
 
-A web server passes its configuration test even if a site, its document root or a valid certificate
-is missing, and any program starts with an outdated password. Only a comparison with the other nodes
-shows that. The input is each node's readiness report, by node name.
+Configuration files follow their service (`file_service/follow/`). This compares what cannot:
+images, document roots, packaged files, and all files while a node runs release 0.7. The input is
+each node's readiness report, by node name.
 """
 
 from __future__ import annotations
@@ -19,6 +19,8 @@ COMPARE_FILES: Final = "pcsx-compare-files"
 """The meta attribute that lists further files and directories to compare."""
 IGNORE_FILES: Final = "pcsx-ignore-files"
 """The meta attribute with patterns for the paths that may differ."""
+VARIABLES: Final = "environment:"
+"""The prefix of a source that is a digest of variables, which come from the service's files."""
 _PATHS_SHOWN: Final = 3
 
 
@@ -34,8 +36,6 @@ class Drift(NamedTuple):
     paths: tuple[str, ...]
     ignored: tuple[str, ...]
     """The differences that have been accepted before."""
-    is_reference_arbitrary: bool = False
-    """Whether *reference* is merely the first node by name, because none is known to be active."""
 
     @property
     def text(self) -> str:
@@ -43,28 +43,21 @@ class Drift(NamedTuple):
         if not self.paths:
             return f"its configuration has not been compared with that on {self.reference} yet"
 
-        shown = [*self.paths[:_PATHS_SHOWN]]
-        accepted = shlex.quote(",".join((*self.ignored, *shown)))
-        if more := len(self.paths) - len(shown):
-            shown.append(f"{more} more")
         verb = "is" if len(self.paths) == 1 else "are"
-
-        # Some services also compare things that are not files, such as container images.
-        has_files = any(path.startswith("/") for path in self.paths)
-        if has_files and self.is_reference_arbitrary:
-            # Copying from a node that nobody has chosen could replace the only good version.
-            command = f"pcsx resource copy-config {self.resource} --from NODE"
-            fix = f"Copy the right version with {command}"
-        elif has_files:
-            command = f"pcsx resource copy-config {self.resource} --from {self.reference}"
-            fix = f"Copy from there with {command}"
-        else:
-            fix = "Install the same version on all nodes"
-
         return (
-            f"{listed(shown)} {verb} not the same as on {self.reference}. {fix}, or accept the "
-            f"difference with pcsx resource meta {self.resource} {IGNORE_FILES}={accepted}"
+            f"{list_briefly(self.paths)} {verb} not the same as on {self.reference}. Install the "
+            f"same version on all nodes, {advise_ignoring(self.resource, self.ignored, self.paths)}"
         )
+
+
+def list_briefly(paths: Sequence[str]) -> str:
+    more = len(paths) - _PATHS_SHOWN
+    return listed([*paths[:_PATHS_SHOWN], f"{more} more"] if more > 0 else paths)
+
+
+def advise_ignoring(resource: str, ignored: Sequence[str], paths: Sequence[str]) -> str:
+    accepted = shlex.quote(",".join((*ignored, *paths[:_PATHS_SHOWN])))
+    return f"or accept the difference with pcsx resource meta {resource} {IGNORE_FILES}={accepted}"
 
 
 def is_accepted(path: str, patterns: Sequence[str]) -> bool:
@@ -95,11 +88,10 @@ def find_defects(reports: Mapping[str, StartReport]) -> Iterator[tuple[str, str,
                     yield resource, node, text
 
 
-def find_drift(reports: Mapping[str, StartReport], reference: str = "") -> Iterator[Drift]:
+def find_drift(reports: Mapping[str, StartReport]) -> Iterator[Drift]:
     """Yield each node whose configuration of a resource differs from that of the active node.
 
-    While the resource is not running, the first node by name takes its place. A *reference* node
-    overrides both.
+    While the resource is not running, the first node by name takes its place.
     """
     by_resource: dict[str, dict[str, ConfigDigests]] = {}
     for node, report in sorted(reports.items()):
@@ -108,17 +100,14 @@ def find_drift(reports: Mapping[str, StartReport], reference: str = "") -> Itera
 
     for resource, configs in by_resource.items():
         active = [node for node, config in configs.items() if config["is_running"]]
-        model = reference or (active or [*configs])[0]
-        if model not in configs:
-            continue
+        model = (active or [*configs])[0]
 
         for node, config in configs.items():
             ignored = tuple(config["ignored"])
             if config["basis"] != configs[model]["basis"]:
                 yield Drift(resource, node, model, (), ignored)
             elif paths := _differing_paths(config, configs[model]):
-                is_arbitrary = not (reference or active)
-                yield Drift(resource, node, model, paths, ignored, is_arbitrary)
+                yield Drift(resource, node, model, paths, ignored)
 
 
 def _differing_paths(own: ConfigDigests, reference: ConfigDigests) -> tuple[str, ...]:

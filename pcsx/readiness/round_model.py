@@ -78,6 +78,17 @@ class CheckRemark(NamedTuple):
         return self.kind == UNCHECKED and self.severity == UNCHECKED
 
 
+class FileCoverage(NamedTuple):
+    """Where the file service finds the files that follow a resource."""
+
+    sources: tuple[str, ...] = ()
+    """Files and directories, which need not exist."""
+    ignored: tuple[str, ...] = ()
+    """The patterns of the paths that may differ between the nodes."""
+    moving: tuple[str, ...] = ()
+    """The paths that exist only where the resource is running, such as its volumes."""
+
+
 class Examination(NamedTuple):
     """The *results* of a resource's expensive checks, valid while its *files* keep this *stamp*."""
 
@@ -95,8 +106,7 @@ class Examination(NamedTuple):
     used_disks: Pairs = ()
     """The name and the path of each of its block devices."""
     optional_ports: tuple[int, ...] = ()
-    config_sources: tuple[str, ...] = ()
-    """The files and directories whose content is compared with the active node's."""
+    coverage: FileCoverage = FileCoverage()
     is_perishable: bool = False
     """Whether it can become false although no file changes, as when a token expires."""
 
@@ -129,6 +139,7 @@ class CheckCache:
     local_data: Mapping[str, LocalDataFiles] = field(default_factory=dict)
     watched_programs: tuple[WatchedProgram, ...] = ()
     """The applications that are running without local data, and would be held if they had any."""
+    coverages: Mapping[str, FileCoverage] = field(default_factory=dict)
 
 
 class RoundResult(NamedTuple):

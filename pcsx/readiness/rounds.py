@@ -36,6 +36,7 @@ from pcsx.readiness.round_model import (
     CheckCache,
     CheckRemark,
     Examination,
+    FileCoverage,
     RoundResult,
     Trial,
 )
@@ -115,6 +116,7 @@ class _Round:
         # For the next round's `CheckCache`:
         self._examinations: dict[str, Examination] = {}
         self._validated_checks: set[str] = set()
+        self._coverages: dict[str, FileCoverage] = {}
         self._trials: dict[str, Trial] = {}
         self._listeners: dict[str, Listeners] = {}
         self._optional_ports: dict[str, tuple[int, ...]] = {}
@@ -166,7 +168,8 @@ class _Round:
         remarks = [*checker.check_network(examination, self._activity), *examination.results]
         paths = UsedPaths(is_running=id in self._activity.running, disks={}, files={})
         remarks += checker.describe_paths(examination, paths)
-        if examination.config_sources:
+        if examination.coverage.sources:
+            self._coverages[id] = examination.coverage
             remarks += checker.digest_config(examination, self._activity, self._configs)
         if self._is_run_directory_full:
             remarks.append(_full_run_directory(is_server=bool(examination.listeners)))
@@ -222,7 +225,9 @@ class _Round:
         report["needs"] = {id: need for id, need in report["needs"].items() if id in report[RISKS]}
         report["endpoints"] = find_endpoints(checks, self._listeners, self._optional_ports)
         validated_checks = frozenset(self._validated_checks)
-        cache = CheckCache(self._examinations, validated_checks, self._trials)
+        cache = CheckCache(
+            self._examinations, validated_checks, self._trials, coverages=self._coverages
+        )
         return RoundResult(report, cache)
 
 

@@ -73,6 +73,9 @@ class StartCheck:
     providers: tuple[str, ...] = ()
     """The other resources. They may provide anything."""
 
+    staged: tuple[str, ...] = ()
+    """The files that were changed on another node, and that its start would install."""
+
     # How it runs.
     is_promotable: bool = False
     health_checks: Pairs = ()

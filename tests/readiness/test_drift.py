@@ -11,15 +11,13 @@ def report(files, *, is_running=False, basis="key", source="/etc/web"):
     return empty_report() | {"configs": {"web": config}}
 
 
-def differences(reports, **options):
-    return [(drift.node, drift.reference, drift.paths) for drift in find_drift(reports, **options)]
+def differences(reports):
+    return [(drift.node, drift.reference, drift.paths) for drift in find_drift(reports)]
 
 
-def test_reference_is_the_active_node_unless_another_is_named():
+def test_reference_is_the_active_node():
     reports = {"n1": report({"/a": "1"}), "n2": report({"/a": "2"}, is_running=True)}
     assert differences(reports) == [("n1", "n2", ("/a",))]
-    assert differences(reports, reference="n1") == [("n2", "n1", ("/a",))]
-    assert differences(reports, reference="n3") == []
 
 
 def test_missing_and_extra_files_are_differences():
@@ -55,15 +53,3 @@ def test_only_a_defect_that_another_node_lacks_is_reported():
 
     reports = {"n1": having("unused site", "no root"), "n2": having("unused site")}
     assert [*find_defects(reports)] == [("web", "n1", "no root")]
-
-
-def test_copying_is_advised_only_for_files():
-    for name, is_advised in (("/etc/web/a", True), ("image:web", False)):
-        active = report({name: "1"}, is_running=True)
-        (drift,) = find_drift({"n1": active, "n2": report({name: "2"})})
-        assert ("pcsx resource copy-config web --from n1" in drift.text) == is_advised
-
-
-def test_no_source_is_suggested_while_no_node_is_active():
-    (drift,) = find_drift({"n1": report({}), "n2": report({"/a": "1"})})
-    assert "--from NODE" in drift.text

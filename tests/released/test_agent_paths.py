@@ -57,7 +57,8 @@ def test_released_daemon_reaches_each_agent_by_path_and_through_its_fork_server(
     output = subprocess.check_output(command, cwd=tmp_path, text=True)
     exits, has_forked, missing_files, adapters = json.loads(output)
 
-    assert has_forked and missing_files == []
+    # Only copy-config of 0.7.0 calls that agent. The command now waits for the end of the upgrade.
+    assert has_forked and missing_files == ["config_files.py"]
     for name in adapters:
         assert callable(import_module(f"pcsx.services.{name}.adapter").observe)
 

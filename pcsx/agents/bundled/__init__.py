@@ -13,7 +13,6 @@ TEST_AGENTS: Final = {"dummy": "dummy.sh", "http": "http.py", "stateful": "state
 
 INTERNAL_AGENTS: Final = {
     "checker": "checker.sh",
-    "config-files": "config_files.py",
     "facts": "facts.py",
     "pacemaker": "pacemaker.sh",
     "sbd": "sbd.py",

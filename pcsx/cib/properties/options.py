@@ -533,7 +533,7 @@ META: Final = _table((
     ),
     Option(
         "pcsx-compare-files", Kind.STRING, "",
-        "Comma-separated files and directories that must also be the same on all nodes",
+        "Comma-separated files and directories that also follow the resource to other nodes",
         own=True,
     ),
     Option(

@@ -107,6 +107,8 @@ class LocalNode:
         self._saved_failures: dict[str, dict[str, str]] = {}
         """The fail counts of each resource before its monitor failed while it was unmanaged."""
         self._start_failure_is_fatal = start_failure_is_fatal
+        self._failed: set[str] = set()
+        """The resources that have failed since they were last started or stopped."""
 
     def inherit(self, saved: str, cluster: str, run: int, now: Now) -> SaveAttributes:
         """Begin the daemon's *run* with the attributes that the previous one has *saved*."""
@@ -150,6 +152,8 @@ class LocalNode:
                 case OrderRefused(order, why):
                     declined = Declined(order.term, order.transition, order.action, why)
                     effects.append(MulticastStatus(declined))
+                case Spawn(child) if self._has_failed_resource(child):
+                    effects.append(replace(effect, follows_failure=True))
                 case Spawn() | Kill() | ForgetStart() | AllStopped() | Note():
                     effects.append(effect)
         return effects
@@ -185,9 +189,24 @@ class LocalNode:
             *(unprobed_record(id, started, wall_s) for id, started in unknown),
         )
 
+    def _has_failed_resource(self, child: int) -> bool:
+        order = self.executor.order_of(child)
+        return order is not None and order.resource in self._failed
+
+    def _track_failure(self, record: OpRecord) -> None:
+        is_probe = record.task == "monitor" and not record.interval_ms
+        if record.status == PENDING or is_probe:
+            return
+
+        if failed(record):
+            self._failed.add(record.resource)
+        elif record.task in ("start", "stop"):
+            self._failed.discard(record.resource)
+
     def _record_result(self, record: OpRecord) -> list[LocalEffect]:
         """Store *record*, count it if it is a failure, and report both."""
         self._save_failures(record)
+        self._track_failure(record)
         self.history.take(record)
         changed = (
             *self._count_failure(record),

@@ -1,4 +1,4 @@
-"""Reads a service's configuration files, and computes the digests that `readiness.drift` compares.
+"""Computes the digests that `readiness.drift` compares, for the files that cannot follow a service.
 
 The digests are keyed, because every member and client receives them. With a plain hash, they could
 test guesses of a password in an environment file.
@@ -8,16 +8,17 @@ from __future__ import annotations
 
 import hmac
 import os
-import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Final
 
 from pcsx.common.readiness_model import ConfigDigests, SourceDigest
 from pcsx.readiness.drift import IGNORE_FILES, is_accepted
 from pcsx.readiness.machine.config_sources import (
+    BINARY_HEADERS,
     VOLATILE_DIRECTORIES,
     can_be_configuration,
     listed_in_meta,
+    without_comments,
 )
 from pcsx.readiness.start_checks import StartCheck
 from pcsx.text.plain_text import one_line
@@ -28,10 +29,6 @@ BYTES_MAX: Final = 16 << 20
 """The limits for one resource. What exceeds them is reported as not compared."""
 FILE_BYTES_MAX: Final = 1 << 20
 """In a directory, a larger file counts as data. If it is named, its start and size are compared."""
-_BINARY_HEADERS: Final = (b"\x7fELF", b"SQLite format 3\0")
-"""Programs differ between architectures, and databases are data."""
-_COMMENT: Final = re.compile(rb"\s*(#(\s.*)?)?", re.DOTALL)
-"""An empty line or a comment. `#!` and `#include` have an effect, so a space must follow."""
 
 
 class _LimitExceeded(Exception):
@@ -124,7 +121,7 @@ class ConfigReader:
         with open(path, "rb") as file:
             content = file.read(FILE_BYTES_MAX)
             size = os.fstat(file.fileno()).st_size
-        if content.startswith(_BINARY_HEADERS):
+        if content.startswith(BINARY_HEADERS):
             return b""
 
         self._bytes_left -= len(content)
@@ -133,8 +130,7 @@ class ConfigReader:
 
         if size > FILE_BYTES_MAX:
             return b"%d %b" % (size, content)
-        # Tools such as Ansible write the host and the time into a comment.
-        return b"\n".join(line for line in content.split(b"\n") if not _COMMENT.fullmatch(line))
+        return without_comments(content)
 
     def _digest(self, data: bytes) -> str:
         return hmac.digest(self._key, f"{self._resource}\0".encode() + data, "sha256")[:8].hex()

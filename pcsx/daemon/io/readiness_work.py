@@ -19,13 +19,16 @@ from typing import Final, TypeVar
 
 from pcsx.catalog.tables import CONTAINER_AGENTS
 from pcsx.cib.alerting.alerts import alert_recipients
+from pcsx.cib.document import Cib
 from pcsx.daemon.border import reading_input
 from pcsx.daemon.effects import CheckStarts, Forecast, SearchLocalData
 from pcsx.daemon.events import LossesSimulated, Searched, StartsChecked
 from pcsx.daemon.io.alert_files import find_missing_alert_files
+from pcsx.daemon.io.file_coverage import CoverageReporter
 from pcsx.daemon.io.local_data import DataSearch, find_first_data
 from pcsx.daemon.io.start_checks import check_all
 from pcsx.daemon.io.threads import in_a_thread
+from pcsx.daemon.settings import Settings
 from pcsx.errors import Failed, PcsxError
 from pcsx.readiness.partial_forecast import ForecastResult, update_forecast
 from pcsx.readiness.prechecks import run_precheck
@@ -48,10 +51,11 @@ _T = TypeVar("_T")
 
 
 class ReadinessWork:
-    """Runs forecasts and start checks. *ready_dir* holds the administrator's own checks."""
+    """Runs forecasts and start checks."""
 
-    def __init__(self, ready_dir: str) -> None:
-        self._ready_dir = ready_dir
+    def __init__(self, settings: Settings) -> None:
+        self._ready_dir = settings.ready_dir
+        self._coverage = CoverageReporter(settings)
         self._forecasts: set[int] = set()
         """The pids of the running forecasts. Only the newest forecast is needed."""
         self._check_slots = asyncio.Semaphore(CHECKS_MAX)
@@ -90,9 +94,12 @@ class ReadinessWork:
         pid, pipe = _fork(lambda: find_first_data(order.programs, facts_of_host(order.host)), 0)
         return await _await_result(pid, pipe, dict)
 
+    def _list_checks(self, cib: Cib, order: CheckStarts) -> list[StartCheck]:
+        return [*map(self._coverage.with_staged, start_checks(cib, order.wall, order.host.node))]
+
     def _check_in_child(self, order: CheckStarts) -> RoundResult:
         cib = order.read()
-        checks = start_checks(cib, order.wall, order.host.node)
+        checks = self._list_checks(cib, order)
 
         def run(selected: Sequence[StartCheck]) -> RoundResult:
             return check_all(
@@ -102,10 +109,11 @@ class ReadinessWork:
                 previous=order.cache,
                 activity=order.activity,
                 config_key=order.config_key,
+                can_files_follow=order.can_files_follow,
             )
 
         if order.read_committed is not None:  # a precheck, which caches nothing
-            committed = start_checks(order.read_committed(), order.wall, order.host.node)
+            committed = self._list_checks(order.read_committed(), order)
             report = run_precheck(checks, committed, order.activity, order.resources, run)
 
             # A move must not leave behind what a program has written since the last search. A
@@ -120,6 +128,8 @@ class ReadinessWork:
             DataSearch(selected, facts_of_host(order.host), activity, {}).add_to(report)
             return RoundResult(report, CheckCache())
         result = run(checks)
+        if order.is_round and order.can_files_follow:
+            self._coverage.add_to(result, checks, cib, order.activity, order.wall)
         result.report["alerts"] = find_missing_alert_files(alert_recipients(cib, order.wall))
 
         search = DataSearch(

@@ -13,7 +13,7 @@ the configuration file, which *moves with the service*. It makes a failure unver
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import cache, partial
@@ -45,7 +45,7 @@ from pcsx.readiness.check_results import (
     excused_result,
     output_of,
 )
-from pcsx.readiness.drift import COMPARE_FILES
+from pcsx.readiness.drift import COMPARE_FILES, IGNORE_FILES, VARIABLES
 from pcsx.readiness.machine import config_sources, needs
 from pcsx.readiness.machine.excuses import ExcuseFinder
 from pcsx.readiness.machine.facts import MachineFacts
@@ -54,7 +54,14 @@ from pcsx.readiness.machine.servers import ServerConfig
 from pcsx.readiness.machine.service_checks import StartCommand
 from pcsx.readiness.machine.units import UnitNeeds, input_files
 from pcsx.readiness.reports import EXCUSED, EXISTS, FAILED, FAULTS, LATE, UNCHECKED
-from pcsx.readiness.round_model import Activity, CheckCache, CheckRemark, Examination, RoundResult
+from pcsx.readiness.round_model import (
+    Activity,
+    CheckCache,
+    CheckRemark,
+    Examination,
+    FileCoverage,
+    RoundResult,
+)
 from pcsx.readiness.rounds import run_round
 from pcsx.readiness.setups import describe_setup, find_disks, health_programs, parameter_files
 from pcsx.readiness.start_checks import TIMEOUT_MS, StartCheck
@@ -80,13 +87,22 @@ def check_all(
     activity: Activity | None = None,
     *,
     config_key: bytes,
+    can_files_follow: bool = False,
 ) -> RoundResult:
     """Run one round of *checks* on this machine. *previous* is the cache from the last round.
 
-    *config_key* is the key for the digests of configuration files.
+    *config_key* is the key for the digests of configuration files. If *can_files_follow*, they
+    leave out the files that the file service compares.
     """
     node = facts_of_host(host)
-    checker_for = partial(_Checker, host=host, ready_dir=ready_dir, node=node, key=config_key)
+    checker_for = partial(
+        _Checker,
+        host=host,
+        ready_dir=ready_dir,
+        node=node,
+        key=config_key,
+        can_files_follow=can_files_follow,
+    )
     stamp = cache(_fingerprint_files)
     is_run_full = is_run_directory_full()
     return run_round(
@@ -114,7 +130,13 @@ class _Checker:
     """The `ResourceChecker` for this machine."""
 
     def __init__(
-        self, check: StartCheck, host: Host, ready_dir: str, node: MachineFacts, key: bytes
+        self,
+        check: StartCheck,
+        host: Host,
+        ready_dir: str,
+        node: MachineFacts,
+        key: bytes,
+        can_files_follow: bool,
     ) -> None:
         self._check = check
         self._host = host
@@ -138,6 +160,7 @@ class _Checker:
         self._used_disks: list[tuple[str, str]] = []
 
         self._config_key = key
+        self._can_files_follow = can_files_follow
         # The instances of a clone usually have settings of their own, such as a node's address.
         self._compares_config = not check.is_clone and "files" not in check.skipped
         self._config_sources = config_sources.listed_in_meta(check, COMPARE_FILES)
@@ -154,11 +177,6 @@ class _Checker:
         # A password may look like a path, and would be published as a missing file.
         secrets = hidden_values(dict(self._check.params), self._host, self._description)
         used = (file for file in files_used if file[0] not in secrets and not moves(file[0]))
-        sources = (
-            path
-            for path in dict.fromkeys(self._config_sources)
-            if not moves(path) and path not in secrets
-        )
 
         return Examination(
             results,
@@ -172,8 +190,21 @@ class _Checker:
             used_disks=tuple(self._used_disks),
             optional_ports=self._optional_ports,
             is_perishable=self._check.agent in ADDRESS_MOVERS,
-            config_sources=tuple(sources) if self._compares_config else (),
+            coverage=self._find_coverage(secrets),
         )
+
+    def _find_coverage(self, secrets: Collection[str]) -> FileCoverage:
+        if not self._compares_config:
+            return FileCoverage()
+
+        sources = (
+            path
+            for path in dict.fromkeys(self._config_sources)
+            if path in self._check.staged or not self._excuses.moves_with_service(path)
+            if path not in secrets and not config_sources.is_in_release(path)
+        )
+        ignored = config_sources.listed_in_meta(self._check, IGNORE_FILES)
+        return FileCoverage(tuple(sources), tuple(ignored), self._excuses.list_moving_paths())
 
     def digest_config(
         self, examined: Examination, activity: Activity, configs: dict[str, ConfigDigests]
@@ -181,8 +212,20 @@ class _Checker:
         def digest() -> Iterable[CheckRemark]:
             id = self._check.resource
             reader = ConfigReader(self._check, self._config_key, self._excuses.moves_with_service)
-            configs[id] = reader.read(examined.config_sources, is_running=id in activity.running)
+            sources = [
+                path
+                for path in examined.coverage.sources
+                if not (self._can_files_follow and config_sources.can_be_copied(path))
+            ]
+            configs[id] = reader.read(sources, is_running=id in activity.running)
+
             versions = agents.find_inputs(self._check, self._node).versions
+            if self._check.staged:  # the variables may come from those files
+                versions = {
+                    name: value
+                    for name, value in versions.items()
+                    if not name.startswith(VARIABLES)
+                }
             configs[id]["sources"] |= reader.digest_versions(versions)
             return (CheckRemark(UNCHECKED, text) for text in reader.failures)
 
@@ -501,6 +544,9 @@ class _Checker:
     def _compare_file(self, name: str, path: str, *, is_content: bool) -> Iterator[CheckRemark]:
         """Add *path* to the report, in which the nodes' files are compared."""
         self._files.append(path)
+        if is_content and path in self._check.staged:
+            self._config_sources.append(path)
+
         exists = os.path.exists(path)
         if not exists and (excuse := self._excuses.for_missing(needs.PATH, path)):
             yield excused_result(excuse, f"the file {path} does not exist")

@@ -28,6 +28,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Final
 
+from pcsx.agents.types import Invocation
 from pcsx.cib.state.status import Situation
 from pcsx.daemon import effects as out
 from pcsx.daemon import events
@@ -49,6 +50,7 @@ from pcsx.daemon.io.poweroff_wait import PoweroffWait
 from pcsx.daemon.io.readiness_work import ReadinessWork
 from pcsx.daemon.io.request_queue import RequestQueue
 from pcsx.daemon.io.searches import Searches
+from pcsx.daemon.io.staged_files import StagedFiles
 from pcsx.daemon.io.state import StateDirectory, read_bootstrap_key
 from pcsx.daemon.io.streams import Streams
 from pcsx.daemon.io.threads import in_a_thread
@@ -160,7 +162,7 @@ class World:
             settings.socket_path, settings.group, self._feed_client_event, self._needs_groups
         )
         self._searches = Searches()
-        self._readiness_work = ReadinessWork(settings.ready_dir)
+        self._readiness_work = ReadinessWork(settings)
         self._disk_check: asyncio.Task[None] | None = None
         self._file_service = FileServiceProcess(
             settings, lambda text: log("world", text, Priority.WARNING)
@@ -238,9 +240,16 @@ class World:
         self._keys_lock = asyncio.Lock()
         self._decisions_lock = asyncio.Lock()
 
+        self._staged_files = StagedFiles(
+            self._settings,
+            self._spawn_task,
+            self._spawn_child,
+            lambda child, exit: self.feed(events.ChildExited(child, exit)),
+            lambda text: log("files", text),
+        )
         self._poweroff_wait = PoweroffWait(
             self._spawn_task,
-            lambda child, exit: self.feed(events.ChildExited(child, exit)),
+            self._staged_files.on_exit,
             lambda: self._units.is_shutdown_waiting(),
         )
         self._children = Children(
@@ -251,7 +260,7 @@ class World:
         )
         self._units = Units(
             self._spawn_task,
-            lambda child, exit: self.feed(events.ChildExited(child, exit)),
+            self._staged_files.on_exit,
             self.feed,
             self._children.spawn,
             clock_ms=boottime_ms,
@@ -489,15 +498,12 @@ class World:
         match effect:
             case Persist():
                 self._persists.append(effect)
-            case out.Spawn(child, invocation):
-                if invocation.unit is not None:
-                    self._units.spawn(child, invocation)
-                elif not self._container_pipes.call(child, invocation):
-                    self._poweroff_wait.watch(child, invocation)
-                    self._children.spawn(child, invocation)
+            case out.Spawn():
+                self._staged_files.spawn(effect)
             case out.LoadAgent(child, argv, env, login):
                 self._children.load(child, (argv, env), login)
             case out.Kill(child):
+                self._staged_files.kill(child)
                 self._poweroff_wait.release(child)
                 if not (self._units.kill(child) or self._container_pipes.kill(child)):
                     self._children.kill(child)
@@ -527,6 +533,13 @@ class World:
             case _:
                 if (work := self._background_work(effect)) is not None:
                     self._spawn_task(work)
+
+    def _spawn_child(self, child: int, invocation: Invocation) -> None:
+        if invocation.unit is not None:
+            self._units.spawn(child, invocation)
+        elif not self._container_pipes.call(child, invocation):
+            self._poweroff_wait.watch(child, invocation)
+            self._children.spawn(child, invocation)
 
     def _background_work(self, effect: out.Effect) -> Awaitable[None] | None:
         """Return the work for an *effect* that must wait for a disk, a child or the network."""

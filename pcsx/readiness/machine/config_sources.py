@@ -1,4 +1,4 @@
-"""Choose the files and directories that make up a service's configuration, for `drift`.
+"""Choose the files and directories that make up a service's configuration.
 
 A *source* is listed whether or not it exists here, because it may exist on another node.
 """
@@ -50,10 +50,32 @@ _SHARED_IN_ETC: Final = re.compile(
 """
 _IDENTITY: Final = re.compile(
     r"/(etc/(hostname|hosts|machine-id|resolv\.conf|fstab|crypttab|passwd|shadow|group|gshadow"
-    r"|ssh/ssh_host_.*|iscsi/initiatorname\.iscsi|(network|netplan|pcsx)/.*)|var/lib/pcsx/.*)"
+    r"|ssh/ssh_host_.*|iscsi/initiatorname\.iscsi|(network|netplan|pcsx)/.*)|var/lib/pcsx(-files|-replaced)?/.*)"
 )
 """What makes a machine itself. With another node's version, it might not boot or rejoin."""
 _INTERPRETER: Final = re.compile(r"(ba|da|k|z)?sh|env|java|node|perl|(python|ruby|php)[\d.]*")
+
+_RELEASES: Final = "/opt/pcsx-releases/"
+_NAMED_PATH: Final = re.compile(rb"(?<![\w./$})*])(?<![\w.]-)/[\w.@+*-]+(?:/[\w.@+*-]+)+")
+_KEY_OR_SETTINGS: Final = re.compile(
+    r"/etc/[^/*]+[/.].*"
+    r"|.*\.(pem|crt|cert?|der|key|pub|p12|pfx|jks|keytab|htpasswd|conf|env)"
+    r"|(?!/var/).*\.(cfg|cnf|ini|toml|ya?ml)"
+)
+"""Outside /etc, only its name tells such a file from the service's data."""
+_SYSTEM_FILES: Final = re.compile(
+    r"/etc/((alternatives|apt|ca-certificates|cron[^/]*|crypto-policies|init\.d|ld\.so[^/]*|pam\.d"
+    r"|pki/ca-trust|security|selinux|ssh|sudoers\.d|sysctl[^/]*|systemd|udev)(/.*)?"
+    r"|(nsswitch|host|gai)\.conf|ssl/(private|openssl\.cnf)|pki/tls(/certs|/private|/cert\.pem)?"
+    r"|letsencrypt|.*/(ca-certificates|ca-bundle[^/]*|ssl-cert-snakeoil)\.(crt|pem|key))"
+)
+"""What a service's configuration may name, although the system maintains it on each node."""
+
+BINARY_HEADERS: Final = (b"\x7fELF", b"SQLite format 3\0")
+"""Programs differ between architectures, and databases are data."""
+_COMMENT: Final = re.compile(rb"\s*(#(\s.*)?)?", re.DOTALL)
+"""An empty line or a comment. `#!` and `#include` have an effect, so a space must follow."""
+_DISABLED_LINE: Final = re.compile(rb"^[ \t]*(#|;|//).*", re.MULTILINE)
 
 
 def listed_in_meta(check: StartCheck, attribute: str) -> list[str]:
@@ -73,6 +95,43 @@ def belongs_to_machine(path: str) -> bool:
     """Return whether *path* must never be copied from another node, even if a service uses it."""
     is_packaged = path.startswith(_PACKAGED_DIRECTORIES) and "/local/" not in path
     return is_packaged or path.startswith(VOLATILE_DIRECTORIES) or bool(_IDENTITY.fullmatch(path))
+
+
+def is_in_release(path: str) -> bool:
+    """Return whether *path* is part of a deployed release, which is the same on all nodes."""
+    return path.startswith(_RELEASES)
+
+
+def can_be_copied(path: str) -> bool:
+    """Return whether the source *path* may follow its service to another node."""
+    is_plain = path.startswith("/") and path == normpath(path)
+    return is_plain and not (belongs_to_machine(path) or is_in_release(path))
+
+
+def without_comments(content: bytes) -> bytes:
+    """Return what is compared. Tools such as Ansible write the host and the time into a comment."""
+    return b"\n".join(line for line in content.split(b"\n") if not _COMMENT.fullmatch(line))
+
+
+def list_named_paths(content: bytes) -> list[str]:
+    """Return the certificates, keys and further settings that a file's *content* refers to.
+
+    They need not exist, and may be patterns with `*`.
+    """
+    if b"\0" in content:
+        return []
+
+    matches = _NAMED_PATH.findall(_DISABLED_LINE.sub(b"", content))
+    paths = dict.fromkeys(normpath(match.decode()) for match in matches)
+    return [path for path in paths if can_be_named(path)]
+
+
+def can_be_named(path: str) -> bool:
+    """Return whether *path* belongs to a service's configuration if that refers to it."""
+    if path.startswith(_TEMPORARY_DIRECTORIES) or _SYSTEM_FILES.fullmatch(path):
+        return False
+    is_config = _KEY_OR_SETTINGS.fullmatch(path)
+    return bool(is_config) and can_be_configuration(path) and can_be_copied(path)
 
 
 def sources_of_unit(name: str, loaded_files: Sequence[str]) -> list[str]:

@@ -70,12 +70,20 @@ class ExcuseFinder:
             return Excuse(f"{path} depends on {check.storage[0]}")
         if any(needs.is_within(path, directory) for directory in self._own_directories):
             return Excuse(f"{path} is created when the service starts")
+        if normpath(path) in check.staged:
+            return Excuse(f"{path} is installed when the service starts")
         return None
 
     def moves_with_service(self, path: str) -> bool:
         """Return whether *path* exists only on the node that is running the service."""
         is_linked = any(needs.is_within(path, link) for link, _ in self._check.links)
         return is_linked or self.for_path(path) is not None
+
+    def list_moving_paths(self) -> tuple[str, ...]:
+        """Return the directories and links below which everything moves with the service."""
+        mounts = (*self._check.mounts, *map(self._node.real_path, self._check.mounts))
+        links = (link for link, _ in self._check.links)
+        return tuple(dict.fromkeys((*mounts, *links, *self._own_directories)))
 
     def for_output(self, output: str, *, is_own: bool = False) -> Excuse | None:
         """Return the excuse for a test program that failed with *output*.

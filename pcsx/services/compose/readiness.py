@@ -11,6 +11,7 @@ from pcsx.agents.command_unit import Application
 from pcsx.agents.invoke import unit_of_resource
 from pcsx.catalog.compose import COMPOSE_AGENT
 from pcsx.catalog.tables import COMMAND_AGENTS
+from pcsx.readiness.drift import VARIABLES
 from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
@@ -121,9 +122,7 @@ def _find_stack_inputs(params: Mapping[str, str], node: MachineFacts) -> Service
     versions = {f"image:{name}": image.digest for name, image in inspection.images.items()}
     # The variables can also come from files that Compose does not list, such as included ones.
     versions |= {
-        f"environment:{service.name}": service.digest
-        for service in stack.services
-        if service.digest
+        f"{VARIABLES}{service.name}": service.digest for service in stack.services if service.digest
     }
 
     # A configuration file is often mounted without `:ro`, and must not hold the stack on its node.

@@ -196,8 +196,8 @@ and configure the path to that file instead.
 change-too-large: The change is too large to replicate. Make several smaller changes.
 value-shared: Two resources have the same value for a parameter that their agent requires to be \
 unique.
-config-not-copied: pcsx resource copy-config has left a file as it is. It copies symbolic links \
-and files of up to 256 KiB, but nothing that belongs to a machine or may differ between nodes.
+config-not-copied: pcsx resource copy-config has left a file as it is. It replaces a newer version \
+only with --from or --force, and copies nothing that belongs to a machine.
 duplicate-despite-fencing: A resource with requires=nothing does not wait for fencing. It also \
 starts on a node that is cut off, even one that has just been fenced and has booted again.
 duplicate-harmful: requires=nothing declares that a second copy of a resource is harmless. That is \

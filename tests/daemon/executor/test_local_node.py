@@ -1,5 +1,6 @@
 """Fail counts are node attributes, to which users can give any name and value."""
 
+from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
@@ -50,6 +51,18 @@ def test_failure_is_added_to_the_count_that_the_scheduler_reads(node, stored, ex
     node.set(((FAIL_COUNT, stored),))
 
     assert dict(node._count_failure(FAILED_MONITOR))[FAIL_COUNT] == expected
+
+
+@pytest.mark.parametrize(("interval_ms", "has_failed"), [(10_000, True), (0, False)])
+def test_resource_counts_as_failed_until_its_stop_but_not_for_a_probe(
+    node, interval_ms, has_failed
+):
+    node.executor.order_of = lambda _child: FAILED_MONITOR
+    node._track_failure(replace(FAILED_MONITOR, interval_ms=interval_ms))
+    assert node._has_failed_resource(1) == has_failed
+
+    node._track_failure(replace(FAILED_MONITOR, task="stop", interval_ms=0, rc=0))
+    assert not node._has_failed_resource(1)
 
 
 def test_cleanup_of_an_operation_skips_a_fail_count_with_a_malformed_interval(node):

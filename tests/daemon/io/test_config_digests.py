@@ -55,8 +55,8 @@ def test_changed_environment_file_is_named_with_its_nodes_and_the_remedy(node):
     params = (("command", "/bin/sleep 1"), ("env_file", f"{node.place}/shop.env"))
 
     assert node.warnings_after({"shop.env": "PASSWORD=new\n"}, agent=APP, params=params) == [
-        "web on n1: shop.env is not the same as on n2. Copy from there with pcsx resource "
-        "copy-config web --from n2, or accept the difference with "
+        "web on n1: shop.env is not the same as on n2. Install the same version on all nodes, "
+        "or accept the difference with "
         "pcsx resource meta web pcsx-ignore-files=shop.env"
     ]
 

@@ -41,7 +41,7 @@ NOT_RUN = {
     "need a job's runner; in live/test_jobs": ("job",),
     "need the provider's API; in live/test_hetzner": ("hetzner",),
     "needs a lost node; in sim/resources/test_claim_endings": ("resource confirm-stopped",),
-    "in test_copy_config": ("resource copy-config",),
+    "needs the file service; in live/test_followed_files": ("resource copy-config",),
     "in test_compat": ("compat",),
     "in test_dry_run": ("booth", "cib", "dr", "config restore", "configure save", "report"),
     "need other machines or programs": (
