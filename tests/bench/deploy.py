@@ -11,7 +11,6 @@ Then 2 GB are sent to a second node, while the heartbeats and the daemons' memor
 from __future__ import annotations
 
 import argparse
-import json
 import subprocess
 import sys
 import threading

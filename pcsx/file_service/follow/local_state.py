@@ -19,6 +19,7 @@ from pcsx.file_service.follow.model import (
     list_staged,
 )
 from pcsx.file_service.follow.revisions import StoredVersion
+from pcsx.files.deployed import is_deployed
 from pcsx.files.local_files import FILE_BYTES_MAX, FileKind, FileVersion, Ownership, read_file
 from pcsx.files.places import StorePlaces
 from pcsx.files.store import FileStore, digest_of
@@ -129,8 +130,9 @@ class LocalFollowState:
     def read(self, path: str) -> StoredVersion:
         """Store what is at *path*, or raise `Failed`."""
         file = read_file(path)
+        by_deploy = is_deployed(self.store, file)
         if file.kind == "absent":
-            return StoredVersion(node=self.node, modified_s=time.time())
+            return StoredVersion(node=self.node, modified_s=time.time(), is_deployed=by_deploy)
 
         digest = digest_of(file.content)
         if not self.store.has(digest):
@@ -139,7 +141,14 @@ class LocalFollowState:
         fingerprint = _compute_fingerprint(file.kind, file.content)
         modified_s = os.lstat(path).st_mtime
         return StoredVersion(
-            file.kind, digest, fingerprint, file.ownership, file.parents, self.node, modified_s
+            file.kind,
+            digest,
+            fingerprint,
+            file.ownership,
+            file.parents,
+            self.node,
+            modified_s,
+            by_deploy,
         )
 
     def read_for_comparison(self, path: str) -> StoredVersion:

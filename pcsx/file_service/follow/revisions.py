@@ -29,6 +29,8 @@ class StoredVersion(NamedTuple):
     parents: tuple[Ownership, ...] = ()
     node: str = ""
     modified_s: float = 0
+    is_deployed: bool = False
+    """Whether a deploy has written it, which each node then does for itself."""
 
     @property
     def is_stored(self) -> bool:
@@ -68,7 +70,11 @@ class PathState(NamedTuple):
         if not self.file.is_same(self.base.version):
             return False
 
+        # After a rollback, this would give the former release the files of the failed one.
         latest = self.latest
+        if latest.version.is_deployed:
+            return False
+
         if latest.version.fingerprint != self.file.fingerprint:
             return True
 

@@ -6,6 +6,8 @@ import stat
 import pytest
 
 from pcsx.file_service.follow import watch
+from pcsx.files.deployed import mark_deployed
+from pcsx.files.local_files import FileVersion
 from tests.file_service.follow.nodes_support import Node, exchange
 
 
@@ -28,6 +30,25 @@ def test_change_on_the_active_node_is_staged_silently_and_installed_at_the_start
     assert n2.start() == "v2"
     assert [kept.read_text()[-2:] for kept in n2.places.replaced.rglob("shop.conf")] == ["v1"]
     assert n3.read().endswith("v1")
+
+
+def test_deployed_version_does_not_follow_but_an_edit_of_it_does(nodes):
+    n1, n2, n3 = nodes
+
+    def deploy(node, text):
+        path = node.home.parent / "etc/shop.conf"
+        mark_deployed(node.local.store, FileVersion(str(path), "file", text.encode()))
+        node.write(text)
+        exchange(*nodes)
+
+    deploy(n1, "v2")
+    assert move(nodes, n1, n2).endswith("v1")
+
+    for node in (n2, n3, n1):
+        deploy(node, "v3")
+    n2.write("hotfix")
+    exchange(*nodes)
+    assert move(nodes, n2, n3) == "hotfix"
 
 
 def test_new_file_deletion_and_mode_follow_also_to_a_node_that_was_off(nodes):

@@ -12,6 +12,7 @@ import os
 from contextlib import suppress
 from typing import TypedDict
 
+from pcsx.files.deployed import mark_deployed
 from pcsx.files.local_files import FileKind, FileVersion, Ownership, read_file, write_file
 from pcsx.files.store import FileStore, digest_of
 from pcsx.services.deployment.agent.accounts import find_group
@@ -137,6 +138,7 @@ class InstalledFiles:
 
     def _replace(self, version: FileVersion, entry: _Entry) -> None:
         is_deployed = digest_of(read_file(version.path).content) == entry["content_digest"]
+        mark_deployed(self._store, version)
         write_file(version, keeps_copy=not is_deployed)
         self.change_count += 1
 

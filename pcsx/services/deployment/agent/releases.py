@@ -10,7 +10,7 @@ import os
 import shutil
 import stat
 import time
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
@@ -116,7 +116,7 @@ def list_apps() -> list[str]:
 def collect_releases(
     store: FileStore, app: str, used: str, has_data: Callable[[Path], bool]
 ) -> None:
-    """Delete all directories but the one that is *used*, unless they are new or hold written data."""
+    """Delete all directories but the one that is *used*, unless they are new or hold data."""
     top = Path(config.RELEASES_ROOT, app)
     if not top.is_dir():
         return

@@ -126,7 +126,9 @@ class TrialWatcher:
 def _has_trials(client: Client) -> bool:
     text = client.call(GetCib(bare=True, fresh=True))["cib"]
     # Parsing a large configuration after each change could delay a failover.
-    return "trial" in text and bool(list_trials(ResourceIndex(unseal(Cib.from_bytes(text.encode())))))
+    return "trial" in text and bool(
+        list_trials(ResourceIndex(unseal(Cib.from_bytes(text.encode()))))
+    )
 
 
 def _record_pass(client: Client, index: ResourceIndex, trial: OpenTrial) -> None:
