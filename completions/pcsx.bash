@@ -21,7 +21,7 @@ _pcsx_words() {
         'alert recipient update') printf '%s\n' 'value=' 'description=' 'options' 'meta' ;;
         'alert test') printf '%s\n' 'node=' ;;
         'alert update') printf '%s\n' 'path=' 'description=' 'options' 'meta' ;;
-        'app') printf '%s\n' 'exec' 'export' 'history' 'rollback' 'secret' 'set' ;;
+        'app') printf '%s\n' 'exec' 'export' 'history' 'pull' 'rollback' 'secret' 'set' ;;
         'app secret') printf '%s\n' 'delete' 'list' 'set' ;;
         'booth') printf '%s\n' 'config' 'create' 'delete' 'destroy' 'setup' 'ticket' ;;
         'booth create') printf '%s\n' 'ip' ;;
@@ -675,6 +675,7 @@ _pcsx_is() {
         'app exec') printf '%s\n' open ;;
         'app export') printf '%s\n' open ;;
         'app history') printf '%s\n' open ;;
+        'app pull') printf '%s\n' open ;;
         'app rollback') printf '%s\n' open ;;
         'app secret') printf '%s\n' closed ;;
         'app secret delete') printf '%s\n' open ;;

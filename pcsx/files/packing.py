@@ -12,7 +12,7 @@ import stat
 import tarfile
 import zipfile
 import zlib
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from pathlib import Path
 from typing import IO, Final, NamedTuple
@@ -48,11 +48,11 @@ def normalize_mode(mode: int) -> int:
     return normal if mode & stat.S_IROTH else normal & 0o770
 
 
-def pack(source: Path) -> Iterator[bytes]:
-    """Yield the release in chunks, or raise `Failed`."""
+def pack(source: Path, names: Sequence[str] = ()) -> Iterator[bytes]:
+    """Yield the release in chunks, or raise `Failed`. *names* select paths in a directory."""
     buffer = bytearray()
     try:
-        for piece in _encode(_list_entries(source)):
+        for piece in _encode(_list_selected(source, names) if names else _list_entries(source)):
             buffer += piece
             if len(buffer) >= CHUNK_BYTES:
                 yield bytes(buffer)
@@ -116,6 +116,14 @@ def _list_entries(source: Path) -> Iterator[_Entry]:
     if name.endswith(_OTHER_ARCHIVES):
         raise Failed(f"{source} is not supported; use tar with gzip, bzip2 or xz, or zip")
     return iter([_describe_path(source.resolve(strict=True), source.name)])
+
+
+def _list_selected(directory: Path, names: Sequence[str]) -> Iterator[_Entry]:
+    for name in names:
+        path = (directory / name).resolve(strict=True)
+        yield _describe_path(path, name)
+        if path.is_dir():
+            yield from _list_directory(path, f"{name}/")
 
 
 def _list_directory(directory: Path, prefix: str) -> Iterator[_Entry]:

@@ -15,12 +15,11 @@ from pcsx.apps.keys import Texts
 from pcsx.cib.editable import Element
 from pcsx.cib.resources.required_data import DATA, DISPENSABLE, RECIPE_CHECK, REQUIRED
 from pcsx.services.compose.build import StackSpec
-from pcsx.services.deployment.build import DeploymentSpec
 from pcsx.services.job.build import JobSpec
 
 
 @dataclass(frozen=True, kw_only=True)
-class AppSpec(StackSpec, JobSpec, DeploymentSpec):
+class AppSpec(StackSpec, JobSpec):
     recipe = "app"
 
     marks_data: bool = True

@@ -2,34 +2,43 @@
 
 from __future__ import annotations
 
+import hashlib
+import re
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
-from posixpath import normpath
+from posixpath import dirname, isabs, join, normpath, relpath
 from typing import Final, Self
 
 from pcsx.apps.configured import ResourceIndex
 from pcsx.apps.elements import before_date, condition, location
-from pcsx.apps.keys import ANY_TEXT, invalid_value, key
+from pcsx.apps.keys import ANY_TEXT, Table, Values, invalid_value, key, resolved_key
 from pcsx.catalog.compose import COMPOSE_AGENT
 from pcsx.cib.editable import Element
+from pcsx.readiness.machine.needs import is_within
 from pcsx.services.app.build_program import ServerAgent
 from pcsx.services.compose.config import DOCKER, PODMAN, STACKS_DIRECTORY
+from pcsx.services.deployment.build import DeploymentSpec
+from pcsx.services.deployment.config import RELEASES_ROOT
 from pcsx.services.virtual_ip.build import PlannedAddress
-from pcsx.services.volume.build import DataSpec
 from pcsx.services.volume.paths import split_directories
+from pcsx.text.assignments import format_assignments
 
 AGENT: Final = ":".join(COMPOSE_AGENT)
 ALL: Final = "all"
 _STACK_KEYS: Final = ("engine", "project", "profiles", "images", "engine_socket")
 _OTHER_KEYS: Final = ("command", "unit", "schedule", "user", "directory", "stop_timeout")
 _JOB_KEYS: Final = ("timezone", "drain_timeout", "with")
+_RESERVED_VARIABLE: Final = re.compile(
+    r"PATH|HOME|PWD|COMPOSE_.*|DOCKER_(HOST|CONTEXT|CONFIG)|CONTAINER_(HOST|CONNECTION)"
+)
+"""With these, Compose would start containers that the cluster cannot find, and so cannot stop."""
 _START_S: Final = 300
 _STOP_MARGIN_S: Final = 90
 """The time that a stop has beyond the containers' grace periods."""
 
 
 @dataclass(frozen=True, kw_only=True)
-class StackSpec(DataSpec):
+class StackSpec(DeploymentSpec):
     compose: tuple[str, ...] = key(
         "a Compose file and its overrides, instead of command; data=all mirrors its data",
         (),
@@ -51,6 +60,9 @@ class StackSpec(DataSpec):
         choices=("allow",),
     )
 
+    image_digests: Table = resolved_key(Table())
+    """The reference with a digest for each image; empty for one that only the nodes have."""
+
     volume_dir: str = ""
     """The directory with the named volumes, if they are mirrored."""
     volumes_source: str = ""
@@ -64,17 +76,84 @@ class StackSpec(DataSpec):
     """The node on which an adopted stack has been running, and until when it is preferred."""
 
     @property
+    def has_own_release(self) -> bool:
+        """Whether its release is only a local Compose file, and the files that this refers to."""
+        return bool(self.compose) and not (self.release or isabs(self.compose[0]))
+
+    @property
+    def ships_files(self) -> bool:
+        return self.has_own_release or super().has_deployment
+
+    @property
+    def has_deployment(self) -> bool:
+        return self.ships_files or any(self.image_digests.values())
+
+    def name_in_release(self, path: str) -> str:
+        """Return where the relative *path* of a Compose file or an `env_file` is in the release."""
+        top = normpath(self.release or dirname(self.compose[0]))
+        is_inside = not isabs(top) and is_within(normpath(path), top)
+        return relpath(path, top) if is_inside or self.has_own_release else normpath(path)
+
+    def _locate(self, path: str) -> str:
+        if not path or isabs(path) or not (self.release or self.has_own_release):
+            return path
+        # Until the release has been read, any absolute path lets the other keys be checked.
+        return join(self.release_directory or RELEASES_ROOT, self.name_in_release(path))
+
+    @property
+    def _compose_files(self) -> list[str]:
+        return [normpath(self._locate(path)) for path in self.compose]
+
+    @property
+    def stack_file_digests(self) -> dict[str, str]:
+        """Those of `files` that define the stack."""
+        if not self.compose:
+            return {}
+        paths = (*self._compose_files, self.env_file or f"{self._working_directory}/.env")
+        return {path: self.file_digests[path] for path in paths if path in self.file_digests}
+
+    @property
+    def _working_directory(self) -> str:
+        return dirname(self._compose_files[0]) if self.compose else super()._working_directory
+
+    @property
     def stack_params(self) -> dict[str, str]:
+        inputs = (self.env, self.secret_digests, Table(self.stack_file_digests))
+        digest = hashlib.sha256("\n".join(map(str, inputs)).encode()).hexdigest()
         return {
-            "file": ",".join(map(normpath, self.compose)),
+            "file": ",".join(self._compose_files),
             "engine": self.engine,
             "project": self.project,
             "profiles": ",".join(self.profiles),
-            "env_file": self.env_file,
+            "env_file": self._locate(self.env_file),
             "images": ",".join(self.images),
             "volume_dir": self.volume_dir,
             "source": self.volumes_source,
+            "pins": ",".join(f"{name}={pin}" for name, pin in self.image_digests.items() if pin),
+            "inputs": f"{self.id}/{digest[:16]}" if any(inputs) else "",
         }
+
+    @property
+    def deployment_params(self) -> dict[str, str]:
+        params = super().deployment_params
+        if not self.compose:
+            return params
+
+        stack = {name: value for name, value in self.stack_params.items() if value}
+        # Only hooks need the images, and `pcsx resource update` may change them on the server.
+        if not (self.migrate or self.reload):
+            stack.pop("images", None)
+        return params | {"env_file": "", "unit": "", "stack": format_assignments(stack)}
+
+    @classmethod
+    def list_new_contents(cls, before: Values, after: Values) -> list[str]:
+        contents = super().list_new_contents(before, after)
+        old = before.get("image_digests")
+        new = after.get("image_digests")
+        if isinstance(old, Table) and isinstance(new, Table):
+            changed = (name for name, pin in new.items() if pin and pin != old.get(name))
+            contents += (f"image {name} {new[name].rpartition(':')[2][:12]}" for name in changed)
+        return contents
 
     def check(self) -> None:
         super().check()
@@ -87,6 +166,17 @@ class StackSpec(DataSpec):
         for name in filter(values.get, (*_OTHER_KEYS, *_JOB_KEYS)):
             hint = "Set stop_grace_period in the Compose file." if name == "stop_timeout" else ""
             raise invalid_value(name, f"{name}= cannot be combined with compose=", hint)
+
+        for name in ("env", "secrets"):
+            for variable in filter(_RESERVED_VARIABLE.fullmatch, getattr(self, name)):
+                text = f"{variable} would change how the cluster runs Compose"
+                raise invalid_value(name, text, "For a container, set it in the Compose file.")
+
+        for path in (*self.compose, self.env_file):
+            is_shipped = self._locate(path) != path
+            if is_shipped and self.name_in_release(path).startswith("../"):
+                hint = "Name a directory with all of the stack's files in release=."
+                raise invalid_value("compose", f"{path} is outside the release", hint)
 
     def recall(self, configured: ResourceIndex) -> Self:
         spec = super().recall(configured)

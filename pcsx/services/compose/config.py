@@ -8,6 +8,8 @@ from collections.abc import Mapping
 from posixpath import dirname
 from typing import Final, NamedTuple
 
+from pcsx.common.app_environment import APP_ID
+
 DOCKER: Final = "docker"
 PODMAN: Final = "podman"
 ENGINES: Final = (DOCKER, PODMAN)
@@ -20,12 +22,15 @@ PARAMETERS: Final = (
     "images",
     "volume_dir",
     "source",
+    "pins",
+    "inputs",
 )
 STACKS_DIRECTORY: Final = "/var/lib/pcsx-stacks"
 """It has the `volume_dir` of each project whose named volumes are mirrored."""
 
 PROJECT_NAME: Final = r"[A-Za-z0-9][A-Za-z0-9_.-]*"
-_IMAGE_OVERRIDE: Final = r"[A-Za-z0-9_][A-Za-z0-9_.-]*=[A-Za-z0-9][A-Za-z0-9_./:@-]*"
+_IMAGE: Final = r"[A-Za-z0-9][A-Za-z0-9_./:@-]*"
+_IMAGE_OVERRIDE: Final = rf"[A-Za-z0-9_][A-Za-z0-9_.-]*={_IMAGE}"
 
 
 class StackSettings(NamedTuple):
@@ -40,6 +45,10 @@ class StackSettings(NamedTuple):
     images: Mapping[str, str]
     volume_dir: str
     source: str
+    pins: Mapping[str, str] = {}
+    inputs: str = ""
+    copies: Mapping[str, str] = {}
+    """For a file whose next version is not installed yet, the path of that version."""
 
     @classmethod
     def parse(cls, params: Mapping[str, str]) -> StackSettings:
@@ -64,14 +73,32 @@ class StackSettings(NamedTuple):
             if not re.fullmatch(PROJECT_NAME, name):
                 raise ValueError(f"{name!r} is not a valid name for a project or a profile")
 
-        images = _parse_images(params.get("images", ""))
-        source = params.get("source", "")
-        return cls(files, engine, project, profiles, env_file, images, volume_dir, source)
+        inputs = params.get("inputs", "")
+        if not re.fullmatch(f"({APP_ID.pattern}/[0-9a-f]+)?", inputs):
+            raise ValueError("inputs must be APPLICATION/DIGEST")
+
+        return cls(
+            files,
+            engine,
+            project,
+            profiles,
+            env_file,
+            images=_parse_images(params.get("images", "")),
+            volume_dir=volume_dir,
+            source=params.get("source", ""),
+            pins=parse_pins(params.get("pins", "")),
+            inputs=inputs,
+        )
 
     @property
     def directory(self) -> str:
         """The directory to which the paths in the files are relative."""
         return dirname(self.files[0])
+
+    @property
+    def own_files(self) -> tuple[str, ...]:
+        """The files that define the stack: the Compose files, and that of their variables."""
+        return (*self.files, self.env_file or f"{self.directory}/.env")
 
     @property
     def command(self) -> list[str]:
@@ -80,11 +107,13 @@ class StackSettings(NamedTuple):
         if self.project:
             argv += ("-p", self.project)
         if self.env_file:
-            argv += ("--env-file", self.env_file)
+            argv += ("--env-file", self.copies.get(self.env_file, self.env_file))
+        if self.copies and self.engine == DOCKER:  # podman-compose prints paths as they are written
+            argv += ("--project-directory", self.directory)
         for profile in self.profiles:
             argv += ("--profile", profile)
         for file in self.files:
-            argv += ("-f", file)
+            argv += ("-f", self.copies.get(file, file))
         return argv
 
     def shell_line(self, verb: str) -> str:
@@ -94,6 +123,13 @@ class StackSettings(NamedTuple):
 
 def _split(text: str) -> tuple[str, ...]:
     return tuple(word for word in text.split(",") if word)
+
+
+def parse_pins(text: str) -> dict[str, str]:
+    """Return the reference with a digest that stands for each image, or raise `ValueError`."""
+    if not all(re.fullmatch(f"{_IMAGE}={_IMAGE}", entry) for entry in _split(text)):
+        raise ValueError("pins must be a list of IMAGE=REPOSITORY@DIGEST")
+    return dict(entry.partition("=")[::2] for entry in _split(text))
 
 
 def _parse_images(text: str) -> dict[str, str]:

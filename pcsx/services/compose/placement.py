@@ -13,6 +13,7 @@ from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import is_within
 from pcsx.services.compose.config_stack import Stack, StackMount, may_be_data
 from pcsx.services.compose.stack_facts import is_nodes_own, is_system_path, list_data_mounts
+from pcsx.services.deployment.config import is_in_release
 from pcsx.services.volume.paths import find_unsuitable
 from pcsx.text.mount_table import parse_mounts
 
@@ -86,6 +87,8 @@ def list_mirrorable(bind_mounts: BindMounts) -> list[str]:
 def _find_obstacle(directory: str) -> str:
     if _ENGINE_STORAGE.fullmatch(directory):
         return f"{directory} belongs to the engine"
+    if is_in_release(directory):
+        return f"{directory} is in the release"
     return next(find_unsuitable([directory]), "")
 
 

@@ -114,7 +114,7 @@ def _find_stack_inputs(params: Mapping[str, str], node: MachineFacts) -> Service
     if (settings := _parse_settings(params)) is None:
         return None
 
-    files = (*settings.files, settings.env_file or f"{settings.directory}/.env")
+    files = settings.own_files
     inspection = inspect_stack(node, params)
     if (stack := inspection.stack) is None:
         return ServiceInputs(files)

@@ -15,6 +15,7 @@ from posixpath import normpath
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from pcsx.common.app_environment import APP_ID, VARIABLE_NAME
+from pcsx.services.compose.config import StackSettings
 from pcsx.text.assignments import parse_assignments
 
 if TYPE_CHECKING:
@@ -43,6 +44,7 @@ PARAMETERS: Final = (
     "directory",
     "env_file",
     "unit",
+    "stack",
 )
 _DIGEST: Final = "[0-9a-f]{64}"
 
@@ -96,6 +98,7 @@ class Deployment(NamedTuple):
     env_file: str
     unit: str
     """The unit that runs the program, if there is one."""
+    stack: StackSettings | None = None
 
     @classmethod
     def parse(cls, params: Mapping[str, str]) -> Deployment:
@@ -132,6 +135,7 @@ class Deployment(NamedTuple):
             directory=texts["directory"],
             env_file=texts["env_file"],
             unit=texts["unit"],
+            stack=parse_stack(texts["stack"]),
         )
 
     @property
@@ -153,6 +157,15 @@ def release_directory(app: str, digest: str, user: str) -> str:
     """Return where a release is unpacked; "" without one. The user's group can read its files."""
     name = f"{digest[:12]}-{user}" if user else digest[:12]
     return f"{RELEASES_ROOT}/{app}/{name}" if digest else ""
+
+
+def is_in_release(path: str) -> bool:
+    return path == RELEASES_ROOT or path.startswith(f"{RELEASES_ROOT}/")
+
+
+def parse_stack(text: str) -> StackSettings | None:
+    """Return the stack in the parameter `stack`, or raise `ValueError`."""
+    return StackSettings.parse(parse_assignments(text)) if text else None
 
 
 def require_variable_name(name: str) -> None:

@@ -6,8 +6,11 @@ from typing import Final, TypedDict
 
 FETCH: Final = "fetch"
 PREPARE: Final = "prepare"
+PIN_IMAGES: Final = "pin-images"
+PULL_IMAGES: Final = "pull-images"
 EXECUTE: Final = "execute"
 FOLLOW_JOURNAL: Final = "follow-journal"
+FOLLOW_STACK: Final = "follow-stack"
 
 INPUT: Final = b"0"
 OUTPUT: Final = b"1"
@@ -39,6 +42,23 @@ class Prepared(TypedDict):
     written_data: list[str]
 
 
+class PinRequest(TypedDict):
+    """Find the digests of *images*. If it *refreshes* them, the registry's version counts."""
+
+    engine: str
+    images: list[str]
+    refreshes: bool
+
+
+class Pinned(TypedDict):
+    pins: dict[str, str]
+
+
+class PullRequest(TypedDict):
+    engine: str
+    pins: list[str]
+
+
 class Terminal(TypedDict):
     name: str
     rows: int
@@ -64,6 +84,15 @@ class JournalRequest(TypedDict):
     """Send the journal's entries that have one of the *matches*, from a cursor or from now on."""
 
     matches: list[str]
+    after_cursor: str
+    since_s: float
+
+
+class StackLogRequest(TypedDict):
+    """The same for the output of a stack's containers."""
+
+    engine: str
+    project: str
     after_cursor: str
     since_s: float
 

@@ -14,6 +14,7 @@ from pcsx.services.compose.config_stack import (
     StackMount,
     name_anonymous_volumes,
 )
+from pcsx.services.deployment.config import RELEASES_ROOT
 from pcsx.shell.services.compose.survey import resolve_stack
 from tests.services.compose.node_support import DB, FILES, SHOP, fake_node
 from tests.services.recipes.recipes_support import begin_survey
@@ -189,3 +190,18 @@ def test_all_data_is_taken_from_the_node_that_has_it():
 def test_unsafe_stack_is_refused(inspections, given, expected):
     assert errors(SHOP, RUNNING, port="80", data="none") == ""
     assert expected in errors(*inspections, **given)
+
+
+def test_writable_mount_in_the_release_is_refused_unless_it_is_dispensable():
+    service = DB._replace(mounts=(StackMount("bind", f"{RELEASES_ROOT}/data", "/data", True),))
+    inspection = SHOP._replace(stack=SHOP.stack._replace(services=(service,)))
+    assert "lose what is written to ./data of db" in errors(
+        inspection, compose="compose.yaml", data="all"
+    )
+
+    resolved, _ = gather(inspection, compose="compose.yaml", data="all,none")
+    assert resolved.spec.directories == ("/var/lib/pcsx-stacks/shop",)
+
+
+def test_secrets_are_refused_with_podman():
+    assert "all local users" in errors(SHOP, engine="podman", secrets="TOKEN", data="none")

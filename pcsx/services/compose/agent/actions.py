@@ -16,7 +16,7 @@ import time
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 from pcsx.services.compose.agent import processes, volumes
 from pcsx.services.compose.agent.compose_file import render_override
@@ -30,11 +30,12 @@ from pcsx.services.compose.agent.containers import (
 from pcsx.services.compose.agent.engine import Engine, EngineError
 from pcsx.services.compose.agent.firewall import repair_firewall
 from pcsx.services.compose.agent.lone_restarts import LoneRestarts, find_fatal_failure
-from pcsx.services.compose.agent.reading import CannotRun, read_stack
+from pcsx.services.compose.agent.reading import CannotRun, read_stack, run_compose
 from pcsx.services.compose.agent.record import (
+    MIGRATION,
     StackRecord,
     load_record,
-    locate_file,
+    locate_override,
     locate_run_directory,
     save_record,
     write_file,
@@ -77,14 +78,17 @@ _MARGIN_S: Final = 3
 Variables = Iterable[tuple[str, str]]
 
 
-def start(engine: Engine, settings: StackSettings) -> None:
-    """Start the containers, and wait until they are running and healthy."""
+class PreparedStack(NamedTuple):
+    record: StackRecord
+    variables: Variables
+
+
+def prepare(engine: Engine, settings: StackSettings, version: str = "") -> PreparedStack:
+    """Do all that must precede the first container. A migration gives its own *version*."""
     file, original = read_stack(engine, settings)
-    variables = file.list_variables()
     images = _require_images(engine, original)
-    version = _compute_version(settings, original, images)
+    version = version or _compute_version(settings, original, images)
     stack = name_anonymous_volumes(original, images) if settings.volume_dir else original
-    previous = load_record(settings.project)
 
     # This comes first, so that a stop knows that the engine may have a start pending.
     record = StackRecord(stack, version, started_s=0)
@@ -92,10 +96,21 @@ def start(engine: Engine, settings: StackSettings) -> None:
     repair_firewall(engine, stack)
     volumes.mirror_volumes(engine, settings, stack, os.environ.get("PCSX_NODE", ""))
 
-    override = locate_file(settings.project, "override.json")
-    write_file(override, render_override(stack, original, settings, version))
-    command = [*settings.command, "-f", str(override), "up", "-d", "--no-build", "--remove-orphans"]
-    output = engine.run(command, directory=settings.directory)
+    override = render_override(stack, original, settings, version)
+    write_file(locate_override(settings.project), override)
+    return PreparedStack(record, file.list_variables())
+
+
+def start(engine: Engine, settings: StackSettings) -> None:
+    """Start the containers, and wait until they are running and healthy."""
+    previous = load_record(settings.project)
+    record, variables = prepare(engine, settings)
+    stack = record.stack
+    version = record.version
+
+    override = str(locate_override(settings.project))
+    options = ("-d", "--no-build", "--remove-orphans")
+    output = run_compose(engine, settings, "-f", override, "up", *options)
 
     # A deployment is rolled back only if its start fails. A move does not need to wait for that.
     is_new_version = previous is not None and (
@@ -137,6 +152,7 @@ def _require_images(engine: Engine, stack: Stack) -> dict[str, LocalImage]:
 def _compute_version(settings: StackSettings, stack: Stack, images: dict[str, LocalImage]) -> str:
     """Return a digest of what the containers are created from."""
     digest = hashlib.sha256(json.dumps([stack, images]).encode())
+    digest.update(settings.inputs.encode())
     for path in (*settings.files, *stack.files):
         with suppress(OSError):  # Compose reports it
             digest.update(Path(path).read_bytes())
@@ -179,6 +195,11 @@ def _await_containers(engine: Engine, record: StackRecord, stable_s: float) -> l
 
 def probe(engine: Engine, project: str) -> int:
     """Report any part of the stack as running, so that the cluster learns of a stray copy."""
+    # The cluster would stop the database under a migration, whose own resource stops it later.
+    record = load_record(project)
+    if record is not None and record.is_active and record.version == MIGRATION:
+        return NOT_RUNNING
+
     try:
         containers = engine.limited_to(PROBE_S).list_containers(project)
     except EngineError:

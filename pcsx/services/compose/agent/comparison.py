@@ -15,7 +15,7 @@ from pcsx.services.compose.agent import volumes
 from pcsx.services.compose.agent.compose_file import ComposeFile
 from pcsx.services.compose.agent.containers import ContainerMount, StackContainer, is_running
 from pcsx.services.compose.agent.engine import Engine
-from pcsx.services.compose.agent.record import locate_file
+from pcsx.services.compose.agent.record import locate_override
 from pcsx.services.compose.config import StackSettings
 from pcsx.services.compose.config_stack import (
     LocalImage,
@@ -24,6 +24,7 @@ from pcsx.services.compose.config_stack import (
     StackMount,
     StackService,
 )
+from pcsx.services.deployment.config import is_in_release
 
 _ENGINES_VARIABLE: Final = re.compile(r"PATH|HOME|HOSTNAME|TERM|container|(?i:\w+_proxy)")
 _RANDOM_NAME: Final = re.compile(r"[0-9a-f]{64}")
@@ -80,12 +81,16 @@ def _find_other_projects(
 
 
 def _compare_files(settings: StackSettings, container: StackContainer) -> Iterator[StackDifference]:
-    override = str(locate_file(container.project, "override.json"))
+    override = str(locate_override(container.project))
     known = {os.path.realpath(path) for path in (*settings.files, override)}
+
+    # A release replaces the file of the same name, wherever that has been.
+    replaced = {os.path.basename(path) for path in settings.files if is_in_release(path)}
 
     # Compose keeps an unchanged container, so its label can name a file that has been renamed.
     for path in container.files:
-        if os.path.realpath(path) not in known and os.path.exists(path):
+        is_known = os.path.realpath(path) in known or os.path.basename(path) in replaced
+        if not is_known and os.path.exists(path):
             yield StackDifference("file", subject=path)
 
 
@@ -126,6 +131,8 @@ def _is_same_mount(
         return present.source == wanted.source
     if wanted.kind != "bind":
         return present.is_volume
+    if is_in_release(wanted.source) and (is_in_release(present.source) or not present.is_writable):
+        return True
 
     path = places.get(present.source) if present.is_volume else present.source
     return bool(path and os.path.realpath(path) == os.path.realpath(wanted.source))

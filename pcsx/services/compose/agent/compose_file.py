@@ -156,6 +156,7 @@ class ComposeFile:
 
         separator = "-" if self._settings.engine == DOCKER else "_"
         image = _text(definition.get("image")) or f"{self._project}{separator}{name}"
+        image = self._settings.images.get(name, image)
         behaviour = [
             _variables(definition),
             definition.get("command"),
@@ -164,7 +165,7 @@ class ComposeFile:
 
         return StackService(
             name,
-            image=self._settings.images.get(name, image),
+            image=self._settings.pins.get(image, image),
             replicas=int(_text(definition.get("scale")) or _text(deploy.get("replicas")) or 1),
             depth=self._measure_depth(name, frozenset()),
             restart=restart or "no",
@@ -289,8 +290,11 @@ def render_override(stack: Stack, original: Stack, settings: StackSettings, vers
         }
         if service.has_deploy_policy:
             override["deploy"] = {"restart_policy": {"condition": "none", "max_attempts": 0}}
-        if service.name in settings.images:
+        if service.name in settings.images or service.image in settings.pins.values():
             override["image"] = service.image
+        # Compose would keep a container whose secret has changed, because it copies that into it.
+        if settings.inputs:
+            override["labels"] = {"pcsx.inputs": settings.inputs}
 
         named = [mount for mount in service.mounts if mount.kind == "anonymous" and mount.source]
         if settings.engine != DOCKER:  # podman-compose has named those in the file already
@@ -303,6 +307,8 @@ def render_override(stack: Stack, original: Stack, settings: StackSettings, vers
 
     # podman-compose replaces the containers only if the text of the merged files has changed.
     document = {"services": services, "x-pcsx-version": version}
+    if settings.engine != DOCKER:  # in a migration, the file's name would beat the variable
+        document["name"] = settings.project
     return json.dumps(document | {"volumes": volumes} if volumes else document)
 
 

@@ -8,7 +8,7 @@ import os
 import subprocess
 import tempfile
 import time
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple, NotRequired, TypedDict, TypeVar
 
 from pcsx.services.compose.agent.containers import PROJECT_LABEL, ContainerJson, StackContainer
@@ -66,6 +66,7 @@ class _ImageJson(TypedDict):
     Id: str
     RootFS: _Layers
     Config: _ImageConfig | None
+    RepoDigests: NotRequired[list[str] | None]
 
 
 class Engine:
@@ -83,10 +84,18 @@ class Engine:
         """Return the same engine with an earlier deadline."""
         return Engine(self.name, min(self.until_s, time.monotonic() + seconds))
 
-    def run(self, argv: Sequence[str], *, directory: str = "/", stdin: str = "") -> EngineOutput:
+    def run(
+        self,
+        argv: Sequence[str],
+        *,
+        directory: str = "/",
+        stdin: str = "",
+        variables: Mapping[str, str] | None = None,
+    ) -> EngineOutput:
         """Run any command, and return its result; raise `EngineError` if it does not finish."""
         # Inherited variables would change the file's values, or select another machine's engine.
         environment = {
+            **(variables or {}),
             "PATH": os.environ.get("PATH", os.defpath),
             "HOME": "/root",
             "PWD": directory,
@@ -183,6 +192,11 @@ class Engine:
         if len(wanted) == 1:
             return {}
         return {name: image for only in wanted for name, image in self.list_images([only]).items()}
+
+    def list_image_digests(self, id: str) -> list[str]:
+        """Return the references with a digest that the engine knows for the image *id*."""
+        (entry,) = self._decode(list[_ImageJson], self.call("image", "inspect", "--", id))
+        return entry.get("RepoDigests") or []
 
     def read_image_variables(self, id: str) -> dict[str, str]:
         """Return the variables that the image *id* gives its containers."""

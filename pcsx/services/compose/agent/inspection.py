@@ -16,6 +16,7 @@ from pcsx.services.compose.agent.comparison import find_differences
 from pcsx.services.compose.agent.containers import StackContainer, is_running
 from pcsx.services.compose.agent.engine import Engine, EngineError, EngineTimedOut
 from pcsx.services.compose.agent.firewall import check_firewall
+from pcsx.services.compose.agent.inputs import StackInputs
 from pcsx.services.compose.agent.masking import mask_secrets
 from pcsx.services.compose.agent.needs import list_missing
 from pcsx.services.compose.agent.reading import CannotRun, read_stack_and_files
@@ -42,6 +43,7 @@ _MEASURE_S: Final = 5
 
 def inspect_stack(engine: Engine, settings: StackSettings, *, measures: bool) -> StackInspection:
     """Return the stack's state here. For a recipe, it also *measures* and compares what exists."""
+    settings = StackInputs(settings).use_copies()
     stack = None
     try:
         file, stack = read_stack_and_files(engine, settings)

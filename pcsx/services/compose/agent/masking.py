@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from pcsx.system.app_secrets import hide_app_secrets
 from pcsx.text.redact import secrets_in, without_values
 
 
 def mask_secrets(text: str, variables: Iterable[tuple[str, str]]) -> str:
-    """Return *text* without the passwords, tokens and keys among the *variables*."""
+    """Return *text* without deployed secrets, and the passwords and keys among *variables*."""
     secrets = [secret for name, value in variables for secret in secrets_in(name, value)]
-    return without_values(text.encode(), secrets).decode(errors="replace")
+    return without_values(hide_app_secrets(text).encode(), secrets).decode(errors="replace")

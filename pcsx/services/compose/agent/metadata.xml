@@ -4,8 +4,8 @@
 <longdesc lang="en">
 Runs a Compose stack with Docker or Podman. The containers get no restart policy, so that only the
 cluster starts them. An unhealthy one or a worker is restarted alone, and any other that is dead
-fails the resource. Images are neither pulled nor built. `pcsx recipe app compose=FILE` creates this resource together with a virtual IP, a health
-check and a mirror of its data.
+fails the resource. It neither pulls nor builds images. `pcsx recipe app compose=FILE` creates this
+resource together with a virtual IP, a health check and a mirror of its data, and pulls its images.
 </longdesc>
 <shortdesc lang="en">Containers of a Compose stack, with Docker or Podman</shortdesc>
 <parameters>
@@ -50,6 +50,17 @@ copied there at the next start, and are kept there.</longdesc>
 <longdesc lang="en">The node whose named volumes are copied to volume_dir. Until that is done, the
 stack starts on no other node.</longdesc>
 <shortdesc lang="en">Node with the existing volumes</shortdesc>
+<content type="string" default=""/>
+</parameter>
+<parameter name="pins">
+<longdesc lang="en">The digests to which a deploy has pinned the images, as IMAGE=REPOSITORY@DIGEST,
+separated by commas.</longdesc>
+<shortdesc lang="en">Pinned images</shortdesc>
+<content type="string" default=""/>
+</parameter>
+<parameter name="inputs">
+<longdesc lang="en">Identifies the variables and secrets that a deploy has sent for Compose.</longdesc>
+<shortdesc lang="en">Variables of the revision</shortdesc>
 <content type="string" default=""/>
 </parameter>
 </parameters>

@@ -11,7 +11,8 @@ from posixpath import join, normpath
 from typing import Final, NamedTuple
 
 from pcsx.services.compose.agent.compose_file import ComposeFile, choose_podman_project
-from pcsx.services.compose.agent.engine import Engine
+from pcsx.services.compose.agent.engine import Engine, EngineOutput
+from pcsx.services.compose.agent.inputs import StackInputs
 from pcsx.services.compose.config import DOCKER, StackSettings
 from pcsx.services.compose.config_stack import Stack, StackFault
 from pcsx.services.ocf.call import NOT_INSTALLED, ActionFailed
@@ -35,6 +36,19 @@ class StackFile(NamedTuple):
 
     file: ComposeFile
     stack: Stack
+
+
+def run_compose(
+    engine: Engine, settings: StackSettings, *words: str, stdin: str = ""
+) -> EngineOutput:
+    """Run Compose on the stack, with the variables and secrets of its revision."""
+    variables = StackInputs(settings).read_variables()
+    # Compose would replace them by empty values, and a database might accept an empty password.
+    if variables is None:
+        raise CannotRun(StackFault("no-answer", "the stack's variables have not arrived yet"))
+
+    command = [*settings.command, *words]
+    return engine.run(command, directory=settings.directory, stdin=stdin, variables=variables)
 
 
 def read_stack(engine: Engine, settings: StackSettings) -> StackFile:
@@ -90,9 +104,9 @@ def _list_variable_files(engine: Engine, settings: StackSettings) -> dict[str, l
     if settings.engine != DOCKER:
         return {}
 
-    command = [*settings.command, "config", "--format", "json", "--no-interpolate"]
+    output = run_compose(engine, settings, "config", "--format", "json", "--no-interpolate")
     try:
-        document = json.loads(engine.run(command, directory=settings.directory).out)
+        document = json.loads(output.out)
     except ValueError:
         return {}  # some files are valid only with their variables, which are compared too
     return ComposeFile(document, settings, "").list_variable_files()
@@ -133,9 +147,9 @@ def _print_config(engine: Engine, settings: StackSettings, override: str) -> str
         raise _not_installed(settings)
 
     is_docker = settings.engine == DOCKER
-    command = [*settings.command, *(["-f", "-"] if override else []), "config"]
+    command = ["-f", "-", "config"] if override else ["config"]
     options = ["--format", "json"] if is_docker else []
-    output = engine.run([*command, *options], directory=settings.directory, stdin=override)
+    output = run_compose(engine, settings, *command, *options, stdin=override)
     if output.status and is_docker and engine.attempt("compose", "version").status:
         raise _not_installed(settings)
     if output.status:

@@ -8,11 +8,14 @@ from __future__ import annotations
 import json
 import os
 from pathlib import Path
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from pcsx.services.compose.config_stack import Stack
 from pcsx.system.files import write_atomically
 from pcsx.text.typed_json import decode
+
+MIGRATION: Final = "migration"
+"""The version of the containers that a migration has started."""
 
 
 class StackRecord(NamedTuple):
@@ -35,6 +38,11 @@ def locate_run_directory() -> Path:
 def locate_file(project: str, suffix: str) -> Path:
     """Return the path of one of the agent's files for *project*."""
     return locate_run_directory() / "compose" / f"{project}.{suffix}"
+
+
+def locate_override(project: str) -> Path:
+    """Return the Compose file with what the cluster changes in the stack."""
+    return locate_file(project, "override.json")
 
 
 def write_file(path: Path, text: str) -> None:

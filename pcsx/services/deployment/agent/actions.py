@@ -67,6 +67,7 @@ def _start() -> int:
             from pcsx.services.deployment.agent.migration import migrate_once
 
             migrate_once(installation.deployment)
+            _stop_containers()
 
     return _with_installation(start)
 
@@ -102,11 +103,28 @@ def _stop() -> int:
 
         stop_hook(markers.app, is_kill=os.environ.get("PCSX_KILL") == "1")
 
+    _stop_containers()
     markers.active.unlink(missing_ok=True)
     has_files = get_parameter("files") or get_parameter("reloaded_files")
     if has_files and os.environ.get("PCSX_KILL") != "1":
         _restore_files_if_deleted()
     return OK
+
+
+def _stop_containers() -> None:
+    """Those of a migration belong to the engine, so they do not end with its unit."""
+    if not (get_parameter("stack") and get_parameter("migrate_command")):
+        return
+
+    from pcsx.services.compose.agent.migration import stop_migration
+    from pcsx.services.deployment.config import parse_stack
+
+    try:
+        stack = parse_stack(get_parameter("stack"))
+    except ValueError:
+        return  # no migration has started with it, and a failed stop would fence the node
+    if stack:
+        stop_migration(stack, is_kill=os.environ.get("PCSX_KILL") == "1")
 
 
 def _restore_files_if_deleted() -> None:

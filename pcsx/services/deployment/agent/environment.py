@@ -17,9 +17,23 @@ from pcsx.services.deployment.config import SALT_BYTES, Deployment
 from pcsx.system.files import write_atomically
 
 
+def _read_secrets(store: FileStore, deployment: Deployment) -> dict[str, bytes]:
+    return {name: store.read(digest)[SALT_BYTES:] for name, digest in deployment.secrets.items()}
+
+
+def read_variables(store: FileStore, deployment: Deployment) -> dict[str, str]:
+    # A secret that no variable can hold, such as a key in DER, is only a credential.
+    variables = dict(deployment.env)
+    for name, value in _read_secrets(store, deployment).items():
+        with suppress(UnicodeDecodeError):
+            if b"\0" not in value:
+                variables[name] = value.decode()
+    return variables
+
+
 def write_environment(store: FileStore, deployment: Deployment) -> None:
     run_dir = Markers(deployment.app).run_dir
-    secrets = {name: store.read(digest)[SALT_BYTES:] for name, digest in deployment.secrets.items()}
+    secrets = _read_secrets(store, deployment)
 
     credentials = Path(credentials_directory(run_dir, deployment.app))
     credentials.mkdir(mode=0o700, exist_ok=True)
@@ -33,13 +47,7 @@ def write_environment(store: FileStore, deployment: Deployment) -> None:
         write_atomically(known / deployment.secrets[name], value, is_durable=False)
         write_atomically(credentials / name, value, is_durable=False)
 
-    # A secret that no variable can hold, such as a key in DER, is only a credential.
-    variables = dict(deployment.env)
-    for name, value in secrets.items():
-        with suppress(UnicodeDecodeError):
-            if b"\0" not in value:
-                variables[name] = value.decode()
-
+    variables = read_variables(store, deployment)
     lines = "".join(f"{name}={_quote(value)}\n" for name, value in variables.items())
     write_atomically(variables_file(run_dir, deployment.app), lines, is_durable=False)
 

@@ -21,6 +21,10 @@ def _list_settings(deployment: Deployment) -> list[str]:
     """Return the unit settings with which a command runs like the application's program."""
     meta = app_environment.format_meta(deployment.app, deployment.secrets)
     settings = [f"WorkingDirectory={deployment.directory or '/'}"]
+    if deployment.stack:
+        from pcsx.services.compose.agent.migration import list_unit_settings
+
+        settings += list_unit_settings(deployment.stack)
     if deployment.env_file:
         settings.append(f"EnvironmentFile={deployment.env_file}")
     return settings + app_environment.list_unit_settings(meta, Markers(deployment.app).run_dir)

@@ -7,10 +7,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 
 from pcsx.files.store import FileStore, MissingObject
+from pcsx.services.compose.agent.inputs import StackInputs
 from pcsx.services.deployment.agent import accounts, releases
-from pcsx.services.deployment.agent.environment import write_environment
+from pcsx.services.deployment.agent.environment import read_variables, write_environment
 from pcsx.services.deployment.agent.installed_files import InstalledFiles
 from pcsx.services.deployment.agent.markers import Markers
 from pcsx.services.deployment.config import Deployment
@@ -31,16 +33,35 @@ class Installation:
         self._store = store
         self._progress = progress
 
+        stack = deployment.stack
+        self._inputs = StackInputs(stack) if stack and stack.inputs else None
+
     def explain_unprepared(self) -> str:
         """Return why a start would have to fetch or create something first; "" if it would not."""
         deployment = self.deployment
         is_unpacked = not deployment.release or releases.is_unpacked(deployment)
-        if is_unpacked and not self._list_missing() and accounts.has_user(deployment):
+        has_files = is_unpacked and not self._list_missing()
+        if has_files and accounts.has_user(deployment) and self._has_images():
             return ""
 
         if self.markers.fault.exists():
             return self.markers.fault.read_text()
         return f"this node is still fetching the files of {deployment.app}"
+
+    def _has_images(self) -> bool:
+        if (stack := self.deployment.stack) is None:
+            return True
+
+        from pcsx.services.compose.agent.images import Images
+
+        return not Images(stack.engine).list_missing(stack.pins.values())
+
+    def _pull_images(self) -> None:
+        """A command has them pulled separately, once it has read the stack's new files."""
+        if stack := self.deployment.stack:
+            from pcsx.services.compose.agent.images import Images
+
+            Images(stack.engine).pull_missing(stack.pins.values())
 
     def _list_missing(self) -> list[str]:
         deployment = self.deployment
@@ -55,6 +76,10 @@ class Installation:
         self.markers.create_directory()
         accounts.create_user(self.deployment)
         self._repair_once(self._fetch_and_unpack)
+
+        if inputs := self._inputs:
+            variables = partial(read_variables, self._store, self.deployment)
+            self._repair_once(lambda: inputs.write_variables(variables()))
 
     def _fetch_and_unpack(self) -> None:
         if missing := self._list_missing():
@@ -86,10 +111,17 @@ class Installation:
             self.markers.pending.write_text(self.deployment.fingerprint)
             self._repair_once(lambda: self.files.create_missing(self.deployment))
             releases.point_to_release(self.deployment, only_first=True)
+            self._repair_once(self._copy_changed_files)
+
+    def _copy_changed_files(self) -> None:
+        if self._inputs:
+            for path, content in self.files.read_changed(self.deployment).items():
+                self._inputs.write_copy(path, content)
 
     def activate(self) -> bool:
         """Put it in place for the program, and return whether a file has changed."""
         self.prepare()
+        self._pull_images()
         with self._store.locked(f"app-{self.deployment.app}"):
             self.markers.active.touch()
             return self._put_in_place()
@@ -97,6 +129,7 @@ class Installation:
     def update_standby(self, is_running: Callable[[], bool]) -> bool:
         """Do the same, unless the program *is_running* here."""
         self.prepare()
+        self._pull_images()
         with self._store.locked(f"app-{self.deployment.app}"):
             if is_running() or self.markers.active.exists():
                 return False
@@ -107,6 +140,8 @@ class Installation:
         self._repair_once(lambda: write_environment(self._store, self.deployment))
         self._repair_once(lambda: self.files.install(self.deployment))
         releases.point_to_release(self.deployment)
+        if self._inputs:
+            self._inputs.remove_copies()
         return self.files.change_count > changes
 
     def remove_files(self) -> None:

@@ -79,6 +79,15 @@ class InstalledFiles:
                 edited.append(path)
         return edited
 
+    def read_changed(self, deployment: Deployment) -> dict[str, bytes]:
+        """Return the new content of each file that *deployment* would replace."""
+        installed = {path: entry["installed"] for path, entry in self._load().items()}
+        return {
+            path: self._read_version(deployment, path).content
+            for path in deployment.files
+            if installed.get(path) != self._describe(deployment, path)
+        }
+
     def create_missing(self, deployment: Deployment) -> None:
         entries = self._load()
         for path in deployment.files:

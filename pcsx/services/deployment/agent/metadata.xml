@@ -77,6 +77,11 @@ runs its migration. `pcsx apply` creates and updates this resource, so do not ch
 <shortdesc lang="en">Unit</shortdesc>
 <content type="string" default=""/>
 </parameter>
+<parameter name="stack">
+<longdesc lang="en">The parameters of the application's Compose stack, as NAME=VALUE words.</longdesc>
+<shortdesc lang="en">Compose stack</shortdesc>
+<content type="string" default=""/>
+</parameter>
 </parameters>
 <actions>
 <action name="start" timeout="600s"/>

@@ -32,6 +32,8 @@ def migrate_once(deployment: Deployment) -> None:
         text = stored.read()
         if not _is_due(deployment, text):
             return
+        # A stack that cannot start here must not use up the only run.
+        _prepare_stack(deployment)
         if _commit(stored, text, started):
             break
         time.sleep(_RETRY_S)  # this node's copy was behind
@@ -57,6 +59,13 @@ def _commit(stored: StoredRecord, old: str, new: MigrationRecord) -> bool:
             if time.monotonic() > until_s:
                 raise
             time.sleep(_RETRY_S)
+
+
+def _prepare_stack(deployment: Deployment) -> None:
+    if deployment.stack:
+        from pcsx.services.compose.agent.migration import prepare_migration
+
+        prepare_migration(deployment.stack)
 
 
 def _is_due(deployment: Deployment, text: str) -> bool:

@@ -12,6 +12,7 @@ from pcsx.services.deployment import requests
 from pcsx.services.deployment.server.commands import serve_execute
 from pcsx.services.deployment.server.journal import serve_journal
 from pcsx.services.deployment.server.keeper import DeploymentKeeper, serve_fetch, serve_prepare
+from pcsx.services.deployment.server.stacks import serve_pin, serve_pull, serve_stack_log
 from pcsx.services.deployment.server.trials import TrialWatcher
 
 
@@ -21,6 +22,9 @@ def list_handlers(store: FileStore) -> dict[str, Handler]:
         requests.PREPARE: build_handler(requests.PrepareRequest, partial(serve_prepare, store)),
         requests.EXECUTE: build_handler(requests.ExecuteRequest, serve_execute),
         requests.FOLLOW_JOURNAL: build_handler(requests.JournalRequest, serve_journal),
+        requests.PIN_IMAGES: build_handler(requests.PinRequest, serve_pin),
+        requests.PULL_IMAGES: build_handler(requests.PullRequest, serve_pull),
+        requests.FOLLOW_STACK: build_handler(requests.StackLogRequest, serve_stack_log),
     }
 
 

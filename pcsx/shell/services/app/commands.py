@@ -122,6 +122,27 @@ def set_values(run: Run, words: list[str]) -> None:
     _commit(change)
 
 
+@command.verb("pull", usage="ID", intent=Intent.CONFIG)
+def pull(run: Run, words: list[str]) -> None:
+    """Deploy the images that a Compose stack's tags now refer to in their registries.
+
+    \b
+    Example: as root
+        pcsx app pull shop --wait
+    """
+    run.live_only("the nodes pull the images")
+    change = ServiceChange(run, Session(run))
+    recipe, service = _require_service(words[0], change.configured)
+    if not (isinstance(service.spec, AppSpec) and service.spec.compose):
+        raise Failed(f"{service.id} is not a Compose stack")
+
+    values = service.running.values
+    resolved = change.read_inputs(recipe, values, service, rereads=())
+    change.shipper.refreshes_images = True
+    change.update(recipe, service, values, resolved, "pull")
+    _commit(change)
+
+
 @command.verb("rollback", usage="ID [REVISION]", intent=Intent.CONFIG, options=_OVERWRITE)
 def rollback(run: Run, words: list[str]) -> None:
     """Return a service to its previous revision, or to the one with this number.

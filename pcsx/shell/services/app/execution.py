@@ -21,6 +21,8 @@ from pcsx.errors import Failed
 from pcsx.files.channel import Channel, ConnectionLost
 from pcsx.files.peers import FilePeers
 from pcsx.services.app.build import AppSpec
+from pcsx.services.compose.agent.migration import list_unit_settings
+from pcsx.services.compose.config import StackSettings
 from pcsx.services.deployment import requests
 from pcsx.services.deployment.requests import CommandExit, ExecuteRequest, Terminal
 from pcsx.shell.core.run import Run
@@ -69,13 +71,17 @@ def _build_request(
     settings = {
         "User": "" if spec.unit else spec.user or "root",
         "WorkingDirectory": params["directory"],
-        "EnvironmentFile": spec.env_file,
+        "EnvironmentFile": params["env_file"],
     }
+    lines = [f"{name}={value}" for name, value in settings.items() if value]
+    if spec.compose:
+        lines += list_unit_settings(StackSettings.parse(configured.params(spec.server_id)))
+
     unit = unit_of_resource(parse_key(configured.agent(spec.server_id)), spec.server_id)
     return ExecuteRequest(
         app=spec.id,
         argv=argv,
-        settings=[f"{name}={value}" for name, value in settings.items() if value],
+        settings=lines,
         like_unit=unit if unit.endswith(".service") else "",
         environment_meta=configured.meta(spec.server_id).get(app_environment.META, ""),
         terminal=terminal,

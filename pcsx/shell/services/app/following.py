@@ -8,37 +8,50 @@ from __future__ import annotations
 import queue
 import threading
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from datetime import datetime
 from typing import Final, NoReturn
 
 from pcsx.agents.command_unit import hook_unit_name
 from pcsx.agents.invoke import unit_of_resource
-from pcsx.catalog.tables import DEPLOYMENT_AGENTS, SCHEDULED_AGENTS
+from pcsx.catalog.tables import CONTAINER_AGENTS, DEPLOYMENT_AGENTS, SCHEDULED_AGENTS
 from pcsx.cib.edit.read import every_parameter
 from pcsx.errors import PcsxError
 from pcsx.files.peers import FilePeers
 from pcsx.pe.model import Primitive
-from pcsx.services.deployment.requests import FOLLOW_JOURNAL, JournalEntry, JournalRequest
+from pcsx.services.compose.config import DOCKER
+from pcsx.services.deployment.requests import FOLLOW_JOURNAL, FOLLOW_STACK, JournalEntry
 from pcsx.services.job.config import command_unit
 from pcsx.shell.agents.journal import redact_lines
 from pcsx.shell.core.run import Run
 
 _RETRY_S: Final = 1.0
 
+_Source = tuple[str, Mapping[str, object]]
+"""A request, without the arguments that say where to begin."""
+
 
 def follow_logs(
     run: Run, primitives: Iterable[Primitive], only_node: str, since_s: float
 ) -> NoReturn:
     """Print what the services log after the monotonic time *since_s*, until Ctrl-C."""
+    primitives = list(primitives)
     matches = [match for primitive in primitives for match in _list_matches(run, primitive)]
+    sources: list[_Source] = [(FOLLOW_JOURNAL, {"matches": matches})]
+    for primitive in primitives:
+        if primitive.agent in CONTAINER_AGENTS:
+            params = every_parameter(run.cib(), primitive.base_id)
+            stack = {"engine": params.get("engine") or DOCKER, "project": params.get("project", "")}
+            sources.append((FOLLOW_STACK, stack))
+
     entries: queue.Queue[tuple[str, JournalEntry]] = queue.Queue(maxsize=10_000)
     peers = FilePeers()
 
     for node in [only_node] if only_node else (*peers.online, *peers.offline):
-        arguments = (node, matches, since_s, entries)
-        threading.Thread(target=_follow_node, args=arguments, daemon=True).start()
+        for source in sources:
+            arguments = (node, source, since_s, entries)
+            threading.Thread(target=_follow_node, args=arguments, daemon=True).start()
 
     while True:
         node, entry = entries.get()
@@ -62,13 +75,14 @@ def _list_matches(run: Run, primitive: Primitive) -> Iterator[str]:
 
 
 def _follow_node(
-    node: str, matches: list[str], since_s: float, entries: queue.Queue[tuple[str, JournalEntry]]
+    node: str, source: _Source, since_s: float, entries: queue.Queue[tuple[str, JournalEntry]]
 ) -> NoReturn:
+    action, subject = source
     cursor = ""
     while True:
         age_s = time.monotonic() - since_s
-        request = JournalRequest(matches=matches, after_cursor=cursor, since_s=age_s)
-        with suppress(PcsxError), FilePeers().request(node, FOLLOW_JOURNAL, request) as channel:
+        request = {**subject, "after_cursor": cursor, "since_s": age_s}
+        with suppress(PcsxError), FilePeers().request(node, action, request) as channel:
             while True:
                 entry = channel.receive(JournalEntry)
                 cursor = entry["cursor"]

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import re
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
+from posixpath import basename, relpath
 from typing import Final, NamedTuple
 
 from pcsx.apps.keys import Texts, invalid_value
@@ -21,6 +23,8 @@ from pcsx.services.compose.build import AGENT, ALL
 from pcsx.services.compose.config import DOCKER, PODMAN, StackSettings
 from pcsx.services.compose.config_stack import Stack, StackInspection
 from pcsx.services.compose.stack_facts import describe_fault, inspect_stack, list_stacks
+from pcsx.services.deployment.config import is_in_release
+from pcsx.shell.services.compose import pinning
 from pcsx.shell.services.compose.survey_data import StackData
 from pcsx.shell.services.recipes.recipe import Site
 from pcsx.text.listing import listed
@@ -44,9 +48,19 @@ def resolve_stack(spec: AppSpec, site: Site) -> ResolvedStack:
     is_stack = site.configured.agent(spec.server_id) == AGENT
     existing = site.configured.params(spec.server_id) if is_stack else {}
     params = _choose_parameters(spec, existing, site.nodes)
+    spec = replace(spec, engine=params["engine"], project=params["project"])
+    site.findings += _check_secrets(spec, site)
+
+    is_pinned = pinning.is_pinned(spec, existing, site)
+    if is_pinned or spec.ships_files:
+        spec = _prepare_stack(spec, params, site, is_pinned=is_pinned)
+        params |= {"project": spec.project, "pins": spec.stack_params["pins"]}
 
     inspections = _inspect_all(site.nodes, params)
     stack = _choose_stack(inspections)
+    is_unsent = spec.ships_files and not (site.shipper and site.shipper.is_active)
+    if stack is None and is_unsent:
+        return _assume_stack(spec, existing, site)
     if stack is None:
         # A file or a preview may be for other machines, and a live recipe reports their faults.
         if not params["project"] or ALL in spec.data:
@@ -57,7 +71,6 @@ def resolve_stack(spec: AppSpec, site: Site) -> ResolvedStack:
     data = StackData(spec, existing, stack, site.nodes, inspections)
     spec = replace(
         spec,
-        engine=params["engine"],
         project=stack.project,
         directories=tuple(path for path in data.directories if path != DISPENSABLE),
         volume_dir=data.volume_dir,
@@ -85,6 +98,60 @@ def resolve_stack(spec: AppSpec, site: Site) -> ResolvedStack:
             site.findings += adoption.check_engine_socket(stack, refuses=not existing)
 
     return ResolvedStack(spec, data.import_source or spec.source, data.import_bytes)
+
+
+def _prepare_stack(spec: AppSpec, params: Texts, site: Site, *, is_pinned: bool) -> AppSpec:
+    """Return *spec* with its project and pins. The survey needs them, and the images' volumes."""
+    inspections = _inspect_all(site.nodes, {**params, "pins": ""}, measures=False)
+    if (stack := _choose_stack(inspections)) is None:
+        return spec
+
+    # Compose's default is the name of the directory, which is another for each release.
+    directory = StackSettings.parse(params).directory
+    is_default = stack.project == _normalize_project(basename(directory))
+    if not spec.project and is_in_release(directory) and is_default:
+        spec = replace(spec, project=_normalize_project(spec.id))
+
+    if DISPENSABLE not in spec.data:
+        _require_no_data_in_release(stack, directory)
+    return pinning.pin_images(spec, stack, inspections, site) if is_pinned else spec
+
+
+def _normalize_project(name: str) -> str:
+    return re.sub(r"[^-_a-z0-9]", "", name.lower()).lstrip("-_")
+
+
+def _require_no_data_in_release(stack: Stack, directory: str) -> None:
+    mounts = [
+        f"./{relpath(mount.source, directory)} of {service.name}"
+        for service in stack.services
+        for mount in service.mounts
+        if mount.kind == "bind" and mount.is_writable and is_in_release(mount.source)
+    ]
+    if mounts:
+        text = f"the next deploy would lose what is written to {', '.join(mounts)}, in the release"
+        hint = (
+            "If nothing writes there, add :ro to the mount. For data, use a named volume or an "
+            "absolute path. If it is dispensable, add none to data=."
+        )
+        raise invalid_value("compose", text, hint)
+
+
+def _assume_stack(spec: AppSpec, existing: Texts, site: Site) -> ResolvedStack:
+    """A dry run sends no files, so no node can read a new version of the stack."""
+    text = "The plan lacks the images, bind mounts and project name that the new files may have."
+    site.findings += [Finding.info("note", spec.id, text), *_check_changes(existing, spec)]
+
+    spec = replace(spec, project=spec.project or _normalize_project(spec.id))
+    return ResolvedStack(spec.recall(site.configured), spec.source, 0)
+
+
+def _check_secrets(spec: AppSpec, site: Site) -> Iterator[Finding]:
+    is_accepted = bool(site.configured.params(spec.deployment_id).get("secrets"))
+    if spec.secrets and spec.engine == PODMAN and not is_accepted:
+        text = "podman-compose would show the secrets to all local users, in Podman's arguments"
+        hint = "Use Docker, or Compose's own secrets with file:, and send those with files=."
+        yield Finding.error("recipe-value", "secrets", text, hint=hint, force="recipe-value")
 
 
 def check_launcher(spec: AppSpec, site: Site) -> Iterator[Finding]:
@@ -159,11 +226,14 @@ def _choose_engine(params: Texts, nodes: Sequence[MachineFacts]) -> str:
     return PODMAN if is_used else DOCKER
 
 
-def _inspect_all(nodes: Sequence[MachineFacts], params: Texts) -> Inspections:
+def _inspect_all(
+    nodes: Sequence[MachineFacts], params: Texts, *, measures: bool = True
+) -> Inspections:
     """Return how each node sees the stack. The recipe's readiness checks report a silent one."""
     with ThreadPoolExecutor(16) as threads:
         futures = {
-            node.name: threads.submit(inspect_stack, node, params, measures=True) for node in nodes
+            node.name: threads.submit(inspect_stack, node, params, measures=measures)
+            for node in nodes
         }
 
     inspections = {}

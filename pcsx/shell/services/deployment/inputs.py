@@ -10,22 +10,26 @@ from pathlib import Path
 
 from pcsx.apps.keys import Table, invalid_value
 from pcsx.catalog.deployment import MIGRATION_PREFIX
+from pcsx.cib.document import Cib
 from pcsx.cib.edit.properties import properties
 from pcsx.errors import Failed
 from pcsx.files.local_files import FILE_BYTES_MAX
 from pcsx.services.app.build import AppSpec
 from pcsx.services.deployment import config
 from pcsx.services.deployment.config import SALT_BYTES, MigrationRecord, ShippedFile
+from pcsx.shell.services.compose.local_files import list_stack_files
 from pcsx.shell.services.recipes.recipe import LocalInputs
 from pcsx.shell.services.recipes.shipping import Upload
 
 
 def read_inputs(spec: AppSpec, previous: AppSpec | None, inputs: LocalInputs) -> AppSpec:
     """Return *spec* with the digests of what it names, or raise `Refused`."""
+    running = previous or AppSpec(id=spec.id)
+    if spec.compose:
+        spec = replace(spec, image_digests=running.image_digests)
     if not spec.has_deployment:
         return spec
 
-    running = previous or AppSpec(id=spec.id)
     spec = replace(
         spec,
         release_digest=_read_release(spec, running, inputs),
@@ -44,24 +48,28 @@ def _locate(inputs: LocalInputs, name: str) -> Path:
 
 
 def _read_release(spec: AppSpec, running: AppSpec, inputs: LocalInputs) -> str:
-    if not spec.release:
+    if not (spec.release or spec.has_own_release):
         return ""
-    if spec.release == running.release and not inputs.is_reread("release"):
+
+    keys = ("release",) if spec.release else ("compose", "env_file", "release")
+    is_same = all(getattr(spec, name) == getattr(running, name) for name in keys)
+    if is_same and not any(map(inputs.is_reread, keys)):
         return running.release_digest
 
     from pcsx.files.packing import pack
 
-    source = _locate(inputs, spec.release)
+    source = _locate(inputs, spec.release or os.path.dirname(spec.compose[0]))
+    read = partial(pack, source, () if spec.release else list_stack_files(spec, source))
     digest = hashlib.sha256()
     size = 0
     try:
-        for chunk in pack(source):
+        for chunk in read():
             digest.update(chunk)
             size += len(chunk)
     except Failed as error:
-        raise invalid_value("release", str(error)) from None
+        raise invalid_value(keys[0], str(error)) from None
 
-    inputs.uploads[digest.hexdigest()] = Upload(spec.release, size, partial(pack, source))
+    inputs.uploads[digest.hexdigest()] = Upload(spec.release or spec.compose[0], size, read)
     return digest.hexdigest()
 
 
@@ -120,12 +128,7 @@ def _choose_migration(spec: AppSpec, running: AppSpec, inputs: LocalInputs) -> i
     if not spec.migrate:
         return 0
 
-    name = MIGRATION_PREFIX + spec.id
-    try:
-        record = MigrationRecord.parse(properties(inputs.cib).get(name, ""))
-    except ValueError:
-        hint = f"Check the data, and run: pcsx property set {name}="
-        raise invalid_value("migrate", f"the property {name} is invalid", hint) from None
+    record = read_migration(inputs.cib, spec.id)
 
     # One that is unfinished without a failure is still running, and must not be repeated.
     is_unfinished = record.is_unfinished(running.migration)
@@ -135,5 +138,15 @@ def _choose_migration(spec: AppSpec, running: AppSpec, inputs: LocalInputs) -> i
     return max(record.number, running.migration) + 1
 
 
+def read_migration(cib: Cib, app: str) -> MigrationRecord:
+    name = MIGRATION_PREFIX + app
+    try:
+        return MigrationRecord.parse(properties(cib).get(name, ""))
+    except ValueError:
+        hint = f"Check the data, and run: pcsx property set {name}="
+        raise invalid_value("migrate", f"the property {name} is invalid", hint) from None
+
+
 def _describe_program(spec: AppSpec) -> tuple[object, ...]:
-    return (spec.release_digest, spec.command, spec.unit, spec.images, spec.migrate)
+    stack = (spec.compose, spec.stack_file_digests, spec.images)
+    return (spec.release_digest, spec.command, spec.unit, stack, spec.migrate)

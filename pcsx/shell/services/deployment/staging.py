@@ -25,7 +25,7 @@ NEW_IDS: Final = range(60800, 61184)
 
 def stage_deployment(spec: AppSpec, site: Site) -> AppSpec:
     """Return *spec* with its user's IDs, once the nodes have all that it needs."""
-    if not spec.has_deployment:
+    if not spec.ships_files:
         return spec
 
     _require_own_files(spec, site)

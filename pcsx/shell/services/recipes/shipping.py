@@ -32,6 +32,8 @@ class Shipper:
         self.run = run
         self.uploads: dict[str, Upload] = {}
         """By digest."""
+        self.refreshes_images = False
+        """Whether a stack gets the images that its tags refer to now, and not those it has."""
 
     @property
     def is_active(self) -> bool:
