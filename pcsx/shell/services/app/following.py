@@ -6,6 +6,7 @@ So it needs no notice of a failover. A node that is lost is asked again from whe
 from __future__ import annotations
 
 import queue
+import sys
 import threading
 import time
 from collections.abc import Iterable, Iterator, Mapping
@@ -58,6 +59,7 @@ def follow_logs(
         stamp = datetime.fromtimestamp(entry["time_s"]).astimezone().isoformat(timespec="seconds")
         for line in redact_lines(run, entry["message"]):
             run.print(f"{stamp} {node} {entry['source']}: {line}")
+        sys.stdout.flush()  # a pipe would get the lines only in blocks
 
 
 def _list_matches(run: Run, primitive: Primitive) -> Iterator[str]:
