@@ -7,7 +7,6 @@ start on a standby, so its data affects neither placement nor any procedure.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Mapping
 from typing import Final
 
@@ -24,7 +23,6 @@ from pcsx.text.listing import listed
 _PATH_MAX: Final = 120
 _CONTAINER_VOLUME: Final = "/_data"
 """The end of the path of a volume of Docker or Podman."""
-_ANONYMOUS_VOLUME: Final = re.compile(rf".*/[0-9a-f]{{64}}{_CONTAINER_VOLUME}")
 
 
 def is_data_dispensable(meta: Pairs) -> bool:
@@ -32,16 +30,11 @@ def is_data_dispensable(meta: Pairs) -> bool:
     return (DATA, DISPENSABLE) in meta
 
 
-def can_hold(directory: str) -> bool:
-    """Return whether *directory* can hold an application. `data=` skips anonymous volumes."""
-    return not _ANONYMOUS_VOLUME.fullmatch(directory)
-
-
 def list_holding_directories(report: StartReport, id: str) -> list[str]:
     """Return the directories that hold the resource *id* on the node of *report*."""
     if id not in report.get("watched_data", ()):
         return []
-    return [*filter(can_hold, report.get("local_data", {}).get(id, ()))]
+    return list(report.get("local_data", {}).get(id, ()))
 
 
 def find_starts_without_data(reports: Mapping[str, StartReport]) -> dict[tuple[str, str], str]:
@@ -80,9 +73,7 @@ def local_data_problems(reports: Mapping[str, StartReport]) -> Iterator[Problem]
         directories = _list_directories(reports, id, nodes)
         advice = f"To mirror it, run the recipe app with data={','.join(directories)} and --update"
         if any(path.endswith(_CONTAINER_VOLUME) for path in directories):
-            advice = (
-                "To mirror named volumes, run the recipe app with compose=, data=all and --update"
-            )
+            advice = "To mirror volumes, run the recipe app with compose=, data=all and --update"
 
         kind = kinds.LOCAL_DATA
         text = _describe(reports, id, nodes)

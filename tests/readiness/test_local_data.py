@@ -50,10 +50,10 @@ def test_directory_that_a_program_has_named_cannot_control_the_terminal_or_fill_
     assert shown.startswith("/a?[2J?bbb") and len(shown) < 200
 
 
-def test_watched_application_is_held_except_by_an_anonymous_volume():
+def test_watched_application_is_held_even_by_an_anonymous_volume():
     watched = empty_report() | {"watched_data": ["web"]}
     assert [*find_starts_without_data({"b": watched | DATA, "c": empty_report()})] == [("web", "c")]
     assert not find_starts_without_data({"b": empty_report() | DATA, "c": empty_report()})
 
     anonymous = {"local_data": {"web": [f"/var/lib/docker/volumes/{'ab' * 32}/_data"]}}
-    assert not find_starts_without_data({"b": watched | anonymous, "c": empty_report()})
+    assert find_starts_without_data({"b": watched | anonymous, "c": empty_report()})

@@ -25,7 +25,7 @@ from pcsx.catalog.tables import CONTAINER_AGENTS, SCHEDULED_AGENTS, WEB_SERVERS
 from pcsx.common.readiness_model import StartReport
 from pcsx.daemon.io.configured_paths import find_configured_paths
 from pcsx.errors import PcsxError
-from pcsx.readiness.local_data import can_hold, is_data_dispensable, list_directories
+from pcsx.readiness.local_data import is_data_dispensable, list_directories
 from pcsx.readiness.machine import data_files
 from pcsx.readiness.machine.config_sources import sources_by_name
 from pcsx.readiness.machine.data_files import FileSystems
@@ -105,13 +105,10 @@ class DataSearch:
             self.evidence[id] = LocalDataFiles(_describe_definition(check), _outermost(files))
 
         if id in self._activity.watched:
-            is_holding = any(map(can_hold, files))
-            if program is not None or (is_holding and id in self._activity.held):
+            if program is not None or (files and id in self._activity.held):
                 self._watched.append(id)
-            if program is not None and not is_holding:
-                # Or the data that holds nothing would be news in each search.
-                paths = tuple(filter(can_hold, program.data_paths))
-                self.watched_programs += (program._replace(data_paths=paths),)
+            if program is not None and not files:
+                self.watched_programs += (program,)
 
 
 def find_first_data(
