@@ -34,7 +34,8 @@ _UNPACKING_S: Final = 300
 """How long after unpacking its program a package may create its directory."""
 _FIRST_RUN_S: Final = 60
 """How long after that its first start, and the stop that follows, may write there."""
-_COPY_ON_WRITE: Final = ("bcachefs", "btrfs", "zfs")
+_COPY_ON_WRITE: Final = {"ca451a4e": "bcachefs", "9123683e": "btrfs", "2fc12fc1": "zfs"}
+"""These file systems by their magic numbers. Debian 12's `stat` has no name for bcachefs."""
 _DYNAMIC_IDS: Final = range(61184, 65520)
 """systemd lends these to units with `DynamicUser=`, and corrects the owners at each start."""
 
@@ -130,8 +131,9 @@ def inspect(text: str) -> NodeInspection:
 
 def _find_storage_fault(directory: str) -> str:
     """On a full host, a write to such a file system fails, and DRBD drops the copy."""
-    kind = _read_output("stat", "--file-system", "--format=%T", directory).strip()
-    if kind not in _COPY_ON_WRITE:
+    magic = _read_output("stat", "--file-system", "--format=%t", directory).strip()
+    kind = _COPY_ON_WRITE.get(magic)
+    if kind is None:
         return ""
 
     text = f"{STORAGE_DIRECTORY} is on {kind}, which cannot reserve space for a volume"

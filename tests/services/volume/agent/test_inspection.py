@@ -70,3 +70,28 @@ def test_numbers_of_other_drbd_resources_and_servers_are_in_use(monkeypatch):
         answer = inspect_node(this_machine(), [])
         assert {7800, server.getsockname()[1]} <= {*answer["ports"]}
     assert 100 in answer["minors"]
+
+
+@pytest.mark.parametrize(
+    ("magic", "flags", "advice"),
+    [
+        ("ef53", "--------------e-------", ""),
+        ("2fc12fc1", "", "is on zfs, which cannot reserve space for a volume. Use device="),
+        ("ca451a4e", "", "is on bcachefs"),
+        ("9123683e", "----------------------", "chattr +C /var/lib/pcsx-volumes"),
+        ("9123683e", "", "chattr +C"),  # lsattr has failed
+        ("9123683e", "---------------C------", ""),
+    ],
+)
+def test_copy_on_write_file_system_is_a_storage_fault(monkeypatch, magic, flags, advice):
+    outputs = {"stat": f"{magic}\n", "lsattr": f"{flags} /srv/Copies\n"}
+    monkeypatch.setattr(inspection, "_read_output", lambda program, *_: outputs.get(program, ""))
+
+    fault = inspect_node(this_machine(), [])["storage_fault"]
+    assert advice in fault if advice else fault == ""
+
+
+def test_file_system_is_recognized_by_the_real_stat(monkeypatch):
+    monkeypatch.setattr(inspection, "STORAGE_DIRECTORY", "/proc/pcsx-volumes")
+    monkeypatch.setitem(inspection._COPY_ON_WRITE, "9fa0", "proc")
+    assert "is on proc" in inspect_node(this_machine(), [])["storage_fault"]
