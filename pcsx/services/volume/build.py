@@ -91,10 +91,10 @@ class DataSpec(ProgramSpec):
         volume_id = f"{self.id}-volume"
 
         # The constraint leads to the volume even if that has been renamed.
-        tie = configured.find(f"{self.id}-with-data")
-        for id in configured.members(tie.get("with-rsc")) if tie else []:
-            if configured.agent(id) == AGENT.name:
-                volume_id = id
+        if tie := configured.find(f"{self.id}-with-data"):
+            for id in configured.members(tie.get("with-rsc")):
+                if configured.agent(id) == AGENT.name:
+                    volume_id = id
 
         exists = configured.agent(volume_id) == AGENT.name
         meta = configured.meta(volume_id)

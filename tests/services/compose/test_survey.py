@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 
 from pcsx.cib.edit.read import every_parameter
-from pcsx.errors import Refused, Severity
+from pcsx.errors import Failed, Refused, Severity
+from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.services.app.build import AppSpec
 from pcsx.services.compose.config_stack import (
     StackDifference,
@@ -83,6 +84,18 @@ def test_adopted_stack_first_runs_where_its_data_is():
     assert gather(SHOP, WITH_DATA)[0].spec.first_node == "n2"
     assert gather(WITH_DATA, RUNNING)[0].spec.first_node == "n2"
     assert gather(SHOP, SHOP)[0].spec.first_node == ""
+
+
+def test_silent_node_does_not_hide_the_engine_of_the_others():
+    def ask_in_vain(_question, _about):
+        raise Failed("it has not responded")
+
+    spec = AppSpec.from_values({"id": "shop", "compose": "/srv/shop/compose.yaml"})
+    with_podman = fake_node("n2", {"/usr/bin/podman": ""})
+    site = begin_survey("app", MachineFacts("n1", ask_in_vain), with_podman).site
+
+    assert resolve_stack(spec, site).spec.engine == "podman"
+    assert "not-checked" in [finding.code for finding in site.findings]
 
 
 def with_mounts(*mounts, **fields):

@@ -163,7 +163,8 @@ def check_launcher(spec: AppSpec, site: Site) -> Iterator[Finding]:
         return
 
     for node in site.nodes:
-        # The survey reports a silent node, and a job's command is for a shell.
+        # The survey refuses a silent node. A command that cannot be split is either a job's, which
+        # is for a shell, or one that the recipe refuses.
         with suppress(PcsxError, ValueError):
             if finding := _judge_launcher("unit" if spec.unit else "command", spec, node):
                 yield finding
@@ -211,8 +212,11 @@ def _choose_engine(params: Texts, nodes: Sequence[MachineFacts]) -> str:
     """Return Docker, unless only Podman is installed or it already has the stack."""
 
     def is_installed(program: str) -> bool:
-        with suppress(PcsxError):
-            return any(node.program(program) for node in nodes)
+        for node in nodes:
+            # The survey refuses a silent node. If that is forced, the other nodes decide.
+            with suppress(PcsxError):
+                if node.program(program):
+                    return True
         return False
 
     # Podman's package `podman-docker` provides the client `docker`, but no daemon.
@@ -229,7 +233,7 @@ def _choose_engine(params: Texts, nodes: Sequence[MachineFacts]) -> str:
 def _inspect_all(
     nodes: Sequence[MachineFacts], params: Texts, *, measures: bool = True
 ) -> Inspections:
-    """Return how each node sees the stack. The recipe's readiness checks report a silent one."""
+    """Return how each node that responds sees the stack."""
     with ThreadPoolExecutor(16) as threads:
         futures = {
             node.name: threads.submit(inspect_stack, node, params, measures=measures)
@@ -238,6 +242,7 @@ def _inspect_all(
 
     inspections = {}
     for name, future in futures.items():
+        # A new stack, or an import of volumes, is refused if a node is missing from the result.
         with suppress(PcsxError):
             inspections[name] = future.result()
     return inspections
