@@ -41,6 +41,16 @@ while True:
         time.sleep(0.0005)
     time.sleep(1)
 """
+AWAIT_SCORE: Final = """#!/usr/bin/python3
+# Exits once a failover to a node is possible. A process for each query would slow the machine down.
+import os, sys, time
+from pcsx.services.ocf.tools import call_tool
+
+os.environ["HA_SBIN_DIR"] = "/run/pcsx/compat"
+query = (f"--node={sys.argv[1]}", "--promotion=shop-volume", "--lifetime=reboot", "--query")
+while not call_tool("crm_attribute", *query, "--quiet").isdecimal():
+    time.sleep(0.2)
+"""
 
 
 def read_console(shop: Shop, node: str) -> str:
@@ -54,6 +64,7 @@ def measure_return(shop: Shop, node: str, bring_back: Callable[[], object]) -> t
 
     with shop.writer(pause_s=0.1) as writer, ThreadPoolExecutor() as threads:
         writer.wait_for_a_success()
+        score = threads.submit(shop.cluster.run, f"await-score {node}", other)
         began = time.monotonic()
         threads.submit(bring_back)
         until(
@@ -63,18 +74,12 @@ def measure_return(shop: Shop, node: str, bring_back: Callable[[], object]) -> t
             0.05,
         )
         started = time.monotonic()
-        until(lambda: has_score(shop, other, node), PATIENCE_S, f"{node} can be promoted", 0.3)
+        assert not score.done(), score.result()
+        score.result()
         catch_up_s = time.monotonic() - started
         time.sleep(3)
 
     return catch_up_s, writer.longest_gap_s(began)
-
-
-def has_score(shop: Shop, asked: str, node: str) -> bool:
-    """Return whether a failover to *node* is possible."""
-    tool = "/run/pcsx/compat/crm_attribute"
-    line = f"{tool} --node={node} --promotion=shop-volume --lifetime=reboot --query --quiet"
-    return shop.machines.run(asked, line, check=False).out.strip().isdecimal()
 
 
 def measure_returns(shop: Shop, runs: int) -> bool:
@@ -90,6 +95,7 @@ def measure_returns(shop: Shop, runs: int) -> bool:
         shop.machines.cut_power(standby)
         return measure_return(shop, standby, lambda: shop.machines.power_on(standby))
 
+    shop.machines.put("/usr/local/bin/await-score", AWAIT_SCORE)
     is_quick = True
     for event in (drain, reboot):
         catch_ups_s, pauses_s = zip(*(event() for _ in range(runs)), strict=True)

@@ -133,12 +133,14 @@ def _monitor() -> int:
     if state.get(promotion.PROMOTED):
         raise ActionFailed("DRBD is no longer primary, although the cluster has not demoted it")
 
-    view = secondary.report(instance, [] if only_reports else secondary.tend(instance))
+    faults = [] if only_reports else secondary.tend(instance)
+    view = secondary.report(instance, faults)
     if view.mirror.exists and view.mirror.disk is DiskState.MISSING:
         raise ActionFailed("this node's disk has failed")
 
-    if not only_reports:
-        secondary.follow_resync(instance, view)
+    # A failover to this node needs its promotion score, which must not wait for another monitor.
+    if not only_reports and secondary.follow_resync(instance, view):
+        secondary.report(instance, faults)
     return OK
 
 

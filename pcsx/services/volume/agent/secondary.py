@@ -19,6 +19,7 @@ from .upkeep import attempt, publish_report
 
 _CAN_ENCRYPT: Final = "can-encrypt"
 _CATCH_UP_S: Final = 5
+_WAKE_S: Final = 1.5
 _POLL_S: Final = 0.1
 
 
@@ -78,15 +79,26 @@ def _tend_copy(instance: VolumeInstance, view: NodeView) -> None:
         instance.mirror.lift_rate_limit()
 
 
-def follow_resync(instance: VolumeInstance, view: NodeView) -> None:
-    """Wait a little for this copy to catch up, and have the primary record that at once."""
-    if decisions.is_catching_up(view):
-        deadline = time.monotonic() + _CATCH_UP_S
-        while not instance.mirror.observe().is_in_sync and time.monotonic() < deadline:
-            time.sleep(_POLL_S)
+def follow_resync(instance: VolumeInstance, view: NodeView) -> bool:
+    """Wait a little for this copy to catch up; return whether the primary has recorded that."""
+    if not decisions.is_catching_up(view):
+        return False
 
+    deadline = time.monotonic() + _CATCH_UP_S
+    next_wake = 0.0
+    while (now := time.monotonic()) < deadline:
         if instance.mirror.observe().is_in_sync:
-            instance.cluster.wake_peers()
+            record = instance.cluster.read_record()
+            if record is not None and instance.node in record.current:
+                return True
+
+            # The primary's DRBD finishes later than this one, so its monitor can look too early.
+            if now >= next_wake:
+                instance.cluster.wake_peers()
+                next_wake = now + _WAKE_S
+
+        time.sleep(_POLL_S)
+    return False
 
 
 def _seal_directories(instance: VolumeInstance, view: NodeView) -> None:
