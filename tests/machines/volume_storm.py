@@ -1,8 +1,9 @@
 """Random faults under a writer: `python -m tests.machines.volume_storm --faults 60`.
 
-Each round has five or six faults in quick succession. Then all is repaired, and the service must
-return with two current copies and every write that it has ever acknowledged. The exit status is 0
-only if that always holds, DRBD never reports a split brain, and the images are equal at the end.
+Each round has six or seven faults in quick succession. Then all is repaired, and the service must
+return with two current copies, every row that it has acknowledged and every file that was synced.
+The exit status is 0 only if that always holds, DRBD never reports a split brain, and the images are
+equal at the end.
 
 A storm can run in parts, each with its own `--seed`. With `PCSX_TEST_KEEP=1`, a part continues on
 the machines of the last one. On new machines, the first fault strikes the volume's first copy.
@@ -41,6 +42,14 @@ RESYNC_BEGINS: Final = "Began resync"
 SIZE: Final = "64M"
 FAILURE_TIMEOUT_S: Final = 8
 """That of the profile `vm`. The mirror drops a peer a second or two later."""
+FENCING_S: Final = FAILURE_TIMEOUT_S + 6
+"""By then, the cluster has rebooted a machine that has lost power, if it can."""
+UNUSED_UNITS: Final = (
+    "systemd-udev-trigger.service systemd-binfmt.service systemd-user-sessions.service "
+    "systemd-random-seed.service modprobe@.service systemd-journal-flush.service dev-mqueue.mount "
+    "sys-fs-fuse-connections.mount sys-kernel-config.mount"
+)
+"""These take half of each boot."""
 WRITE_THROUGH: Final = """\
     run("sh", "-c", f"echo write through >/sys/block/{device[5:]}/queue/write_cache")
 """
@@ -54,6 +63,8 @@ class Sabotage(NamedTuple):
     old: str
     new: str
     fault: str
+    needs_reboot: bool = True
+    """False if the fault itself restarts the daemon that has to use the new code."""
 
 
 SABOTAGES: Final = {
@@ -68,6 +79,7 @@ SABOTAGES: Final = {
         old="is_proven=not self.state.get(UNPROVEN)",
         new="is_proven=True",
         fault="restore the standby's files",
+        needs_reboot=False,
     ),
     "flushes": Sabotage(
         file="agent/backing.py",
@@ -76,6 +88,36 @@ SABOTAGES: Final = {
         fault="cut all power",
     ),
 }
+
+
+class Invoices:
+    """Files that are synced once, and never written again.
+
+    The database soon rewrites its last pages, which can hide that a copy has missed them.
+    """
+
+    def __init__(self, shop: Shop) -> None:
+        self._machines = shop.machines
+        self.digests: dict[str, str] = {}
+        """Those of the files whose sync has succeeded, by path."""
+
+    def write(self, node: str, timeout_s: float) -> bool:
+        """Write a new file, and return whether *node* has the volume and has synced it in time."""
+        path = f"{DIRECTORY}/invoice-{time.time_ns()}"
+        line = (
+            f"mountpoint -q {DIRECTORY} && head -c 65536 /dev/urandom >{path} && "
+            f"sync {path} {DIRECTORY} && md5sum <{path}"
+        )
+        ran = self._machines.run(node, line, check=False, timeout_s=timeout_s)
+        if ran.status == 0:
+            self.digests[path] = ran.out.split()[0]
+        return ran.status == 0
+
+    def list_lost(self, node: str) -> list[str]:
+        """Return the files that are missing or damaged on *node*, which must have the volume."""
+        line = f"mountpoint {DIRECTORY} && {{ md5sum {DIRECTORY}/invoice-* || true; }}"
+        served = self._machines.run(node, line).out.splitlines()
+        return [path for path, digest in self.digests.items() if f"{digest}  {path}" not in served]
 
 
 class VolumeStorm:
@@ -91,9 +133,8 @@ class VolumeStorm:
         self._repairs = contextlib.ExitStack()
         self._primary = ""
         self._standby = ""
-        self._invoice = ""
-        """A file that was written after the last backup or snapshot."""
-        self._invoice_digest = ""
+        self.invoices = Invoices(shop)
+        self._off_since: dict[str, float] = {}
         self.faults: dict[str, Callable[[], None]] = {
             "cut the primary": lambda: self._cut_power(self._primary),
             "cut the standby": lambda: self._cut_power(self._standby),
@@ -129,26 +170,31 @@ class VolumeStorm:
     # Faults
 
     def _cut_power(self, node: str) -> None:
-        if self.machines.is_on(node):
-            self.machines.cut_power(node)
+        self._await_machine(node)
+        self.machines.cut_power(node)
 
     def _isolate(self, node: str) -> None:
+        self._await_machine(node)
         self.machines.cut_cable(node)
-        time.sleep(self._dice.uniform(2, 3 * FAILURE_TIMEOUT_S))
+        time.sleep(self._dice.uniform(2, 2 * FAILURE_TIMEOUT_S))
         self.machines.reconnect_cable(node)
 
     def _break_mirror(self) -> None:
+        self._await_machine(self._standby)
         with self.shop.broken_mirror(self._standby):
             time.sleep(self._dice.uniform(2, 2 * FAILURE_TIMEOUT_S))
 
     def _cut_primary_of_broken_mirror(self) -> None:
         """Leave only a stale copy, for long enough that the cluster could promote it."""
+        self._await_machine(self._standby)
         self._repairs.enter_context(self.shop.broken_mirror(self._standby))
         time.sleep(FAILURE_TIMEOUT_S + 3)
-        self._wait_for_a_write(limit_s=30)
+        self._await_machine(self._primary)
+        if self._wait_for_a_write(limit_s=15):
+            self.invoices.write(self._primary, timeout_s=5)
 
         with self.machines.unplugged(self._primary):
-            self._wait_for_a_write(limit_s=50)
+            self._wait_for_a_write(limit_s=35)
             self._look_for_losses()
 
     def _replace_standby(self) -> None:
@@ -172,6 +218,9 @@ class VolumeStorm:
         with self.machines.unplugged(node):
             self.machines.restore_snapshot(node)
 
+        if cuts_all:
+            self._power_on_in_any_order()
+
         self._serve_from(node)
 
     def _restore_files(self, node: str) -> None:
@@ -189,14 +238,9 @@ class VolumeStorm:
         self._serve_from(node)
 
     def _write_for_a_while(self) -> None:
-        # The database soon rewrites its last pages, which can hide that a copy has missed them.
-        self._invoice = f"{DIRECTORY}/invoice-{time.time_ns()}"
-        write = f"head -c 65536 /dev/urandom >{self._invoice} && sync {self._invoice}"
-        self._invoice_digest = self.shop.cluster.run(
-            f"{write} && md5sum {self._invoice}", self._primary
-        )
+        assert self.invoices.write(self._primary, timeout_s=60)
 
-        for _ in range(5):
+        for _ in range(4):
             self._wait_for_a_write(limit_s=30)
             time.sleep(1)
 
@@ -205,15 +249,18 @@ class VolumeStorm:
         self.recover()
         self._find_roles()
         if self._standby == node and not self.counts["lost"]:
-            self._drain()
+            self._drain(limit_s=PATIENCE_S)
             self._wait_for_a_write(limit_s=60)
             self._look_for_losses()
 
+        self._check_invoices()
+        log(f"  {self._primary} serves {len(self.invoices.digests)} synced files")
+
+    def _check_invoices(self) -> None:
         self._find_roles()
-        served = self.machines.run(self._primary, f"md5sum {self._invoice}", check=False).out
-        if served.split() != self._invoice_digest.split():
-            log(f"  a synced file is lost: {served.strip()}")
-            self.counts["lost"] += 1
+        if lost := self.invoices.list_lost(self._primary):
+            log(f"  synced files are lost on {self._primary}: {lost}")
+            self.counts["lost"] += len(lost)
 
     def _cut_during_resync(self) -> None:
         with self._cutting_at(RESYNC_BEGINS):
@@ -272,23 +319,43 @@ class VolumeStorm:
         run = partial(self.machines.run, self._primary, retries, check=False)
         threading.Thread(target=run, daemon=True).start()
 
-    def _drain(self) -> None:
+    def _drain(self, limit_s: float = 10) -> None:
+        """Drain the primary until the standby has taken over, which it may be unable to do."""
         node = self._primary
-        self._repairs.callback(self._run_anywhere, f"pcsx node unstandby {node}")
-        if self.machines.is_on(node):
-            self.machines.run(node, f"pcsx node drain {node} --wait=60", check=False, timeout_s=90)
+        self._await_machine(node)
+        self._run_anywhere(f"pcsx node standby {node} --force")
+
+        with contextlib.suppress(TimedOut):
+            until(lambda: " Primary/" in self.shop.drbd(self._standby), limit_s, "it moves", 1)
+        self._run_anywhere(f"pcsx node unstandby {node}")
 
     def cut_all_power(self) -> None:
         self.machines.cut_all_power()
+        self._power_on_in_any_order()
+
+    def _power_on_in_any_order(self) -> None:
         for node in self._dice.sample(self.machines.nodes, len(self.machines.nodes)):
             self.machines.power_on(node)
-            time.sleep(self._dice.choice((0, 0, 10)))
+            time.sleep(self._dice.choice((0, 0, 5)))
 
-    def _wait_for_a_write(self, limit_s: float) -> None:
+    def _await_machine(self, node: str) -> None:
+        """Wait until *node* runs pcsx. A fault that struck it any earlier would test nothing."""
+
+        def is_running() -> bool:
+            self._power_on_all()
+            if not self.machines.is_on(node):
+                return False
+            is_active = "systemctl is-active pcsx || systemctl is-active pcsx-witness"
+            return not self.machines.run(node, is_active, check=False, timeout_s=10).status
+
+        until(is_running, PATIENCE_S, f"{node} runs pcsx", 1)
+
+    def _wait_for_a_write(self, limit_s: float) -> bool:
         count = len(self.writer.successes) + 3
         deadline = time.monotonic() + limit_s
         while len(self.writer.successes) < count and time.monotonic() < deadline:
             time.sleep(0.5)
+        return len(self.writer.successes) >= count
 
     def _run_anywhere(self, line: str) -> None:
         def has_run() -> bool:
@@ -296,7 +363,7 @@ class VolumeStorm:
             nodes = self.shop.machines.nodes
             return any(self.machines.run(node, line, check=False).status == 0 for node in nodes)
 
-        until(has_run, PATIENCE_S, line, 5)
+        until(has_run, PATIENCE_S, line, 2)
 
     # Rounds
 
@@ -304,7 +371,7 @@ class VolumeStorm:
         """Return a round's faults. The first ones go through all kinds before any is repeated."""
         if not self._deck:
             self._deck = self._dice.sample(list(self.first_faults), len(self.first_faults))
-        others = self._dice.sample(list(self.faults), self._dice.choice((4, 4, 5, 5)))
+        others = self._dice.sample(list(self.faults), self._dice.choice((5, 5, 6)))
         return [self._deck.pop(), *others]
 
     def run_round(self, faults: list[str]) -> None:
@@ -312,15 +379,25 @@ class VolumeStorm:
         with self._repairs:
             for fault in faults:
                 self._find_roles()
+                if self._wait_for_a_write(limit_s=2):
+                    self.invoices.write(self._primary, timeout_s=5)
+                    self.counts["faults while serving"] += 1
+
                 log(f"{fault} (primary {self._primary}, standby {self._standby})")
                 self.counts[fault] += 1
                 self.counts["faults"] += 1
                 (self.first_faults | self.faults)[fault]()
-                time.sleep(self._dice.choice((1, 1, 4, 10)))
+                if self.counts["lost"]:
+                    break
+
+                # Some faults strike during a recovery, and the others when the service is back.
+                time.sleep(1)
+                self._wait_for_a_write(limit_s=self._dice.choice((0, 0, 5, 15)))
 
         if not self.counts["lost"]:
             self.recover()
             self.counts["lost"] = self.shop.count_lost(self.writer)
+            self._check_invoices()
 
     def recover(self) -> None:
         """Wait for two current copies. A cleanup that this needs is counted against pcsx."""
@@ -341,11 +418,19 @@ class VolumeStorm:
             self._look_for_losses()
             return bool(self.counts["lost"] or self.shop.find_copies())
 
-        until(is_mirrored, PATIENCE_S, "the volume has two current copies", 4)
+        until(is_mirrored, PATIENCE_S, "the volume has two current copies", 2)
 
     def _power_on_all(self) -> None:
+        """Switch on the machines that fencing has left off.
+
+        A fence agent that finds its target on again right after its order waits for 40 s.
+        """
+        now = time.monotonic()
         for node in self.machines.nodes:
-            self.machines.power_on(node)
+            if self.machines.is_on(node):
+                self._off_since.pop(node, None)
+            elif now - self._off_since.setdefault(node, now) > FENCING_S:
+                self.machines.power_on(node)
 
     def _find_roles(self) -> None:
         """Note the nodes' roles. While no node is the primary, the former ones remain."""
@@ -380,6 +465,9 @@ def run_storm(shop: Shop, arguments: argparse.Namespace) -> bool:
     sabotage = SABOTAGES.get(arguments.sabotage)
     writer = shop.writer()
     storm = VolumeStorm(shop, writer, arguments.seed, arguments.open_with)
+    for fault in arguments.without:
+        del storm.faults[fault]
+
     rounds = 0
     with writer:
         if not shop.machines.kept:
@@ -389,15 +477,16 @@ def run_storm(shop: Shop, arguments: argparse.Namespace) -> bool:
 
         if sabotage is not None:
             apply_sabotage(shop, sabotage)
-            storm.cut_all_power()
-            storm.recover()
+            if sabotage.needs_reboot:
+                storm.cut_all_power()
+                storm.recover()
 
         while storm.counts["faults"] < arguments.faults and not storm.counts["lost"]:
             rounds += 1
             storm.run_round([sabotage.fault] if sabotage else storm.draw_faults())
             log(
                 f"round {rounds}: {storm.counts['faults']} faults, "
-                f"{len(writer.acknowledged)} acknowledged, "
+                f"{len(writer.acknowledged)} rows, {len(storm.invoices.digests)} files, "
                 f"{storm.counts['lost']} lost; load average {os.getloadavg()[0]:.0f}"
             )
 
@@ -422,12 +511,16 @@ def main() -> None:
         metavar="FAULT",
         help="what the first rounds begin with",
     )
+    parser.add_argument(
+        "--without", nargs="+", default=[], metavar="FAULT", help="later faults to leave out"
+    )
     parser.add_argument("--witness", action="store_true", help="two nodes and a witness")
     parser.add_argument("--sabotage", choices=SABOTAGES)
     parser.add_argument("--name", default="volume-storm", help="the name of the machines")
     arguments = parser.parse_args()
 
     with volume_cluster(arguments.name, has_witness=arguments.witness) as cluster:
+        cluster.all_machines.everywhere(f"systemctl mask --no-reload {UNUSED_UNITS} && sync")
         shop = Shop(cluster)
         if not cluster.machines.kept:
             shop.create("data=none")
