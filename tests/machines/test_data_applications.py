@@ -228,6 +228,36 @@ def await_data(cluster: VolumeCluster, id: str, node: str = "n3") -> None:
     until(has_data, PATIENCE_S, f"{id} answers with {program.expected}", 10)
 
 
+def test_volume_never_starts_empty_while_another_node_has_files(cluster: VolumeCluster):
+    create = (
+        "pcsx resource create memos ocf:pcsx:volume name=memos directories=/srv/memos source=n1 "
+        "size=32M minor=120 port=7820 op monitor interval=5s role=Promoted "
+        "op monitor interval=6s op promote timeout=300s promotable --disabled"
+    )
+    restore = "mkdir -p /srv/memos && echo restored >/srv/memos/file"
+
+    run(cluster, restore, "n2")
+    refusal = cluster.machines.run("n3", f"{create} --force", check=False)
+    assert refusal.status and "set source=n2" in " ".join(refusal.out.split())
+
+    # Files that are restored after the gate are left to the agent.
+    run(cluster, "rm /srv/memos/file", "n2")
+    run(cluster, create)
+    run(cluster, restore, "n2")
+    run(cluster, "pcsx resource enable memos-clone")
+
+    def is_held() -> bool:
+        return "/srv/memos is empty here, but not on n2" in run(cluster, "pcsx status")
+
+    until(is_held, PATIENCE_S, "the source waits", 2)
+    assert "data.img" not in run(cluster, "find /var/lib -path '*/pcsx-volumes/memos/*'", "n1")
+
+    run(cluster, "pcsx resource update memos source=n2")
+    until(lambda: cluster.place("memos", "Promoted") == "n2", PATIENCE_S, "n2 is promoted", 2)
+    assert run(cluster, "mountpoint -q /srv/memos && cat /srv/memos/file", "n2") == "restored\n"
+    run(cluster, f"pcsx resource delete memos --force --wait={PATIENCE_S}")
+
+
 def test_running_service_moves_in_with_its_data(cluster: VolumeCluster):
     without_data = recipe_for("shop").replace(" data=/var/lib/shop", "").partition(" size=")[0]
     run(cluster, f"{without_data} nodes=n1")
