@@ -35,6 +35,12 @@ class Volumes:
             recipe = f"pcsx recipe app {name} 'command=/bin/sleep infinity'"
             self.shop.cluster.run(f"{recipe} data=/var/lib/{name} size=32M")
 
+            # The monitors of five volumes would take all of a machine's one processor.
+            self.shop.cluster.run(
+                f"pcsx resource update {name}-volume op monitor interval=30s role=Promoted "
+                "timeout=120s op monitor interval=31s timeout=120s"
+            )
+
     def await_copies(self, asked: str) -> dict[str, tuple[str, str]]:
         """Wait until each volume has two current copies; return its primary and its standby."""
         copies = {}
@@ -113,12 +119,14 @@ def test_node_with_copies_is_removed_and_returns(volumes: Volumes, writer: Numbe
     cluster = volumes.shop.cluster
     primary, leaver = volumes.check_and_append("before", "n1")["shop"]
 
-    cluster.run(f"pcsx cluster node remove {leaver} --yes", primary)
+    cluster.run(f"pcsx cluster node remove {leaver}", primary)
     copies = volumes.check_and_append("removed", primary)
     assert all(leaver not in nodes for nodes in copies.values())
 
-    address = volumes.shop.machines.address(leaver)
-    cluster.run(f"pcsx cluster node add {leaver}={address}", primary)
+    token = json.loads(cluster.run("pcsx cluster node add --json", primary))["data"]["token"]
+    cluster.run("systemctl enable --now pcsx", leaver)
+    cluster.run(f"pcsx cluster join {token} {volumes.shop.machines.address(leaver)}", leaver)
+
     relocate = f"pcsx volume relocate shop {leaver} --wait={PATIENCE_S}"
     until(
         lambda: not volumes.shop.machines.run(primary, relocate, check=False).status,
