@@ -19,7 +19,7 @@ from typing import Final
 import click
 
 from pcsx.change.intent import Intent
-from pcsx.errors import Finding, PcsxError, Refused, Severity
+from pcsx.errors import Finding, PcsxError, Refused
 from pcsx.shell.core.overview import (
     all_commands,
     first_screen,
@@ -28,7 +28,6 @@ from pcsx.shell.core.overview import (
 )
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import GLOBAL, WordsCommand, split_leading, take_common
-from pcsx.shell.invocation.result import BUG
 from pcsx.shell.invocation.runner import run_words
 
 COMMANDS: Final = Path(__file__).parent / "shell" / "commands"
@@ -185,6 +184,3 @@ def _hint_for_subcommand(word: str, rest: Sequence[str]) -> str:
 def run(argv: list[str]) -> int:
     """Run one command line, print its output, and return its exit status."""
     return run_words(root, argv)
-
-
-__all__ = ["BUG", "RootCommand", "Severity", "root", "run"]

@@ -183,10 +183,6 @@ class Client:
         self.write(self._encode_request(request))
         return id
 
-    def send_all(self, requests: Iterable[Request]) -> None:
-        """Send *requests* together, without waiting; their ids are consecutive."""
-        self.write(b"".join([self._encode_request(request) for request in requests]))
-
     def _encode_request(self, request: Request) -> bytes:
         if self._only_asks and not request.only_reads:
             raise NotSent(request)
@@ -480,11 +476,6 @@ class Lock(Stream):
             self.next()
         self.token = None
         return True
-
-    def release(self) -> None:
-        """Release the lock; the next program in the queue gets it at once."""
-        self.token = None
-        self.close()
 
     def close(self) -> None:
         """Close the connection, which releases the lock or ends the wait for it."""

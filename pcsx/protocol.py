@@ -820,12 +820,6 @@ class LockAcquire(Request[dict[str, object]], do="lock-acquire"):
     name: str
 
 
-class LockRelease(Request[dict[str, object]], do="lock-release"):
-    """Release the lock *name*, or stop waiting for it."""
-
-    name: str
-
-
 class LockList(Request["dict[str, list[LockSummary]]"], do="lock-list", only_reads=True):
     """All locks: `locks`, with their holder, token and queue."""
 

@@ -47,16 +47,11 @@ class InstalledAgents:
         self.host = host
         self._unit_dirs = unit_dirs
 
-    def standards(self) -> list[str]:
-        """Return the standards that have an agent on this machine, sorted."""
-        known = ("lsb", "ocf", "service", "stonith", "systemd")
-        return [standard for standard in known if self.types(standard)]
-
-    def providers(self, type_: str = "") -> list[str]:
-        """Return the OCF providers, sorted; *type_* selects those with an agent of this type."""
+    def providers(self) -> list[str]:
+        """Return the OCF providers, sorted."""
         root = Path(self.host.ocf_root) / "resource.d"
         names = {"pacemaker", "pcsx", *(entry.name for entry in _entries(root) if entry.is_dir())}
-        return [name for name in sorted(names) if not type_ or type_ in self.types("ocf", name)]
+        return sorted(names)
 
     def types(self, standard: str, provider: str = "") -> list[str]:
         """Return the types of *standard*, sorted; *provider* selects one provider of OCF agents."""
@@ -118,18 +113,6 @@ class InstalledAgents:
         for standard in ("lsb", "stonith", "systemd"):
             names += [AgentName(standard, "", type_) for type_ in self.types(standard)]
         return sorted(names)
-
-    def alternatives(self, text: str) -> list[AgentName]:
-        """Return the agents that *text* may mean: a full name, `ocf:TYPE` or only a type."""
-        if name := parse_agent(text):
-            return [name] if self.has(name) else []
-        standard, colon, type_ = text.strip().rpartition(":")
-        if colon and standard != "ocf":
-            return []
-        wanted = type_.lower()
-        matches = [name for name in self.agents() if name.type.lower() == wanted]
-        exact = [name for name in matches if name.type == type_]
-        return [name for name in exact or matches if not standard or name.standard == standard]
 
     def has(self, name: AgentName) -> bool:
         """Return whether the agent *name* is installed on this machine."""

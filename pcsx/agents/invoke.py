@@ -85,11 +85,7 @@ class Host:
     shell: str = "/bin/sh"
     secrets_dir: str = SECRETS_DIR
     """The directory with the secret values: RESOURCE/NAME, and their checksums NAME.sign."""
-    trace_dir: str = ""
-    """Directory for the traces of agents; if empty, they choose."""
-    log_facility: str = "daemon"
     log_file: str = ""
-    debug: bool = False
     environment: Pairs = ()
     """Variables that the administrator sets for all agents, such as proxies; they override."""
     extra: Pairs = ()
@@ -328,10 +324,10 @@ def base_environment(host: Host) -> dict[str, str]:
         "PCSX_RUN_DIR": host.run_dir,
         "PCSX_NODE": host.node,
         "HA_RSCTMP": host.rsc_tmp,
-        "HA_debug": "1" if host.debug else "0",
-        "PCMK_debug": "1" if host.debug else "0",
-        "HA_LOGFACILITY": host.log_facility,
-        "PCMK_LOGFACILITY": host.log_facility,
+        "HA_debug": "0",
+        "PCMK_debug": "0",
+        "HA_LOGFACILITY": "daemon",
+        "PCMK_LOGFACILITY": "daemon",
     }
 
     if host.compat_dir:
@@ -389,8 +385,6 @@ def _ocf_environment(call: Call, host: Host) -> dict[str, str]:
         env["OCF_TRACE_FILE"] = "/dev/stderr"
     elif env.get("OCF_RESKEY_trace_ra", "0") not in ("", "0"):
         env["OCF_TRACE_RA"] = "1"
-        if host.trace_dir:
-            env.setdefault("OCF_RESKEY_trace_dir", host.trace_dir)
     return env
 
 

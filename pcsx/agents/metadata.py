@@ -48,7 +48,6 @@ class AdvisedAction:
     name: str
     timeout_ms: int | None = None
     interval_ms: int | None = None
-    start_delay_ms: int | None = None
     role: RoleName | None = None
     depth: str = ""
     automatic: bool = False
@@ -218,7 +217,6 @@ def _action(element: etree._Element) -> AdvisedAction:
         name=element.get("name", ""),
         timeout_ms=duration("timeout"),
         interval_ms=duration("interval"),
-        start_delay_ms=duration("start-delay"),
         role=parse_role(element.get("role", "")),
         depth=element.get("depth", ""),
         automatic=_is_true(element, "automatic"),

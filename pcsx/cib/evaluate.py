@@ -457,13 +457,10 @@ def _in_range(text: str, value: int) -> bool:
 # --- Blocks of pairs --------------------------------------------------------------------------
 
 
-def in_order(
-    blocks: Iterable[NvBlock], finder: Finder, first_id: str | None = None
-) -> list[NvBlock]:
+def in_order(blocks: Iterable[NvBlock], finder: Finder) -> list[NvBlock]:
     """Return *blocks* in order of precedence, with references resolved.
 
-    The highest score comes first, and among equal scores the block that is later in the CIB. The
-    block *first_id* comes before all others.
+    The highest score comes first, and among equal scores the block that is later in the CIB.
     """
     resolved: list[NvBlock] = []
     for block in blocks:
@@ -473,25 +470,18 @@ def in_order(
             resolved.append(referred)
     if len(resolved) > 1:
         resolved.reverse()
-        resolved.sort(
-            key=lambda block: (first_id is None or block.id != first_id, -score_of(block.score))
-        )
+        resolved.sort(key=lambda block: -score_of(block.score))
     return resolved
 
 
 def fill(
-    values: dict[str, str],
-    blocks: Iterable[NvBlock],
-    context: RuleContext,
-    finder: Finder,
-    *,
-    first_id: str | None = None,
+    values: dict[str, str], blocks: Iterable[NvBlock], context: RuleContext, finder: Finder
 ) -> dict[str, str]:
     """Add the values of *blocks* that *values* does not have yet, and return *values*.
 
     A block is ignored if its rule is false. The value `#default` removes a name.
     """
-    for block in in_order(blocks, finder, first_id):
+    for block in in_order(blocks, finder):
         if block.rule is not None and not passes(block.rule, context, finder):
             continue
         for pair in block.pairs:

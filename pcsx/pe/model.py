@@ -26,7 +26,14 @@ from pcsx.values import INFINITY
 if TYPE_CHECKING:
     from datetime import datetime
 
-    from pcsx.cib import objects
+    from pcsx.cib.objects.document import Document
+    from pcsx.cib.objects.resources import (
+        GroupDefinition,
+        Operation,
+        PrimitiveDefinition,
+        ResourceDefinition,
+    )
+    from pcsx.cib.objects.status import HistoryOperation, ResourceOperations
     from pcsx.pe.reasons import Note
 
 ScoreTable = dict["Node", int]
@@ -336,9 +343,7 @@ class Resource:
 
     kind: ResourceKind
 
-    def __init__(
-        self, rsc_id: str, config: objects.ResourceDefinition | None, parent: Collective | None
-    ):
+    def __init__(self, rsc_id: str, config: ResourceDefinition | None, parent: Collective | None):
         self.id = rsc_id
         """The id in this run. Clone instances have the suffix `:N`."""
         self.base_id = rsc_id
@@ -351,7 +356,7 @@ class Resource:
         self.instance: int | None = None
         """The number of a clone instance, also for the members of a cloned group."""
         self.agent: tuple[str, str, str] = ("", "", "")
-        self.ops: tuple[objects.Operation, ...] = ()
+        self.ops: tuple[Operation, ...] = ()
         """The configured operations, including those of the template."""
         self.meta: dict[str, str] = {}
         self.params_by_node: dict[Node | None, dict[str, str]] = {}
@@ -526,9 +531,7 @@ class ResourceGroup(Collective):
     __slots__ = ("collocated", "ordered")
     kind = ResourceKind.GROUP
 
-    def __init__(
-        self, rsc_id: str, config: objects.ResourceDefinition | None, parent: Collective | None
-    ):
+    def __init__(self, rsc_id: str, config: ResourceDefinition | None, parent: Collective | None):
         super().__init__(rsc_id, config, parent)
         self.ordered = True
         self.collocated = True
@@ -553,9 +556,7 @@ class Clone(Collective):
     )
     kind = ResourceKind.CLONE
 
-    def __init__(
-        self, rsc_id: str, config: objects.ResourceDefinition | None, parent: Collective | None
-    ):
+    def __init__(self, rsc_id: str, config: ResourceDefinition | None, parent: Collective | None):
         super().__init__(rsc_id, config, parent)
         self.clone_max = 1
         self.clone_node_max = 1
@@ -568,7 +569,7 @@ class Clone(Collective):
         """Whether a dependent that cannot be stopped blocks stopping or demoting an instance."""
         self.notifications: dict[str, Any] = {}
         """The pseudo actions of notifications, by task (`actions/notify.py`)."""
-        self.inner: objects.PrimitiveDefinition | objects.GroupDefinition | None = None
+        self.inner: PrimitiveDefinition | GroupDefinition | None = None
         """The cloned resource, as configured."""
         self.promotion_sorted = False
         self.scores_added = False
@@ -606,9 +607,7 @@ class Bundle(Collective):
     )
     kind = ResourceKind.BUNDLE
 
-    def __init__(
-        self, rsc_id: str, config: objects.ResourceDefinition | None, parent: Collective | None
-    ):
+    def __init__(self, rsc_id: str, config: ResourceDefinition | None, parent: Collective | None):
         super().__init__(rsc_id, config, parent)
         self.replicas: list[BundleReplica] = []
         self.replicas_per_host = 1
@@ -691,13 +690,12 @@ class TicketEffect:
 class Ticket:
     """The permission of this site to run the resources that depend on the ticket."""
 
-    __slots__ = ("attrs", "granted", "id", "standby")
+    __slots__ = ("granted", "id", "standby")
 
     def __init__(self, ticket_id: str) -> None:
         self.id = ticket_id
         self.granted = False
         self.standby = False
-        self.attrs: dict[str, str] = {}
 
 
 class Action:
@@ -716,7 +714,6 @@ class Action:
         "meta",
         "needs",
         "node",
-        "op",
         "priority",
         "reason",
         "requires",
@@ -742,8 +739,6 @@ class Action:
         self.priority = 0
 
         self.requires = Requires.NOTHING
-        self.op: objects.Operation | None = None
-        """The configured operation, if there is one."""
         self.meta: dict[str, str] = {}
         """The operation's options, and those that the scheduler adds."""
         self.extra: dict[str, str] = {}
@@ -842,7 +837,7 @@ class FailedOperation:
 
     rsc: Primitive
     node: Node
-    operation: objects.HistoryOperation
+    operation: HistoryOperation
     exit_code: int
     status: int
     hidden_probe: bool = False
@@ -876,10 +871,10 @@ class FailedMigration:
     """An uncleared *failure* of a live migration on *node* (`read/failed_migrations.py`)."""
 
     node: Node
-    failure: objects.HistoryOperation
+    failure: HistoryOperation
     ends: list[Node]
     """The source and target nodes, omitting one that is known to run nothing."""
-    probes: dict[Node, objects.HistoryOperation]
+    probes: dict[Node, HistoryOperation]
     outcome: MigrationOutcome
 
     @property
@@ -928,7 +923,7 @@ class FailedMigration:
 class WorkingSet:
     """The data of one scheduler run."""
 
-    cib: objects.Document
+    cib: Document
     wall: datetime
     now_s: int
     options: ClusterOptions = DEFAULTS
@@ -970,7 +965,7 @@ class WorkingSet:
     """Resources that a node's daemon may have left running before it restarted (`unknown.py`)."""
     unseen_remotes: list[Node] = field(default_factory=list)
     """Remote nodes that may be running resources that no member knows of (`unseen_remotes.py`)."""
-    failed_probes: list[tuple[Node, objects.ResourceOperations]] = field(default_factory=list)
+    failed_probes: list[tuple[Node, ResourceOperations]] = field(default_factory=list)
     """The histories that are read last (`read/broken_standbys.py`)."""
     standby_stops: list[tuple[Primitive, Node]] = field(default_factory=list)
     """Resources to stop on a standby where their probe has failed (`standby_stops.py`)."""
@@ -988,7 +983,6 @@ class WorkingSet:
     """The resources whose `memory` is known."""
     retries_starts: bool = True
     """Whether failed starts are retried early (`start_retries.py`)."""
-    migration_limit: int = -1
     recheck_at_s: int | None = None
     time_dependent: dict[Resource, None] = field(default_factory=dict)
     """The resources whose placement may change just because time passes."""
@@ -1014,11 +1008,11 @@ class WorkingSet:
     """Whether to choose as Pacemaker does, where pcsx deliberately differs."""
     sanitized: bool = False
     """The CIB hides private parameters, so it is enough if the digest of the others matches."""
-    deferred_checks: list[tuple[Primitive, Node, objects.HistoryOperation, bool]] = field(
+    deferred_checks: list[tuple[Primitive, Node, HistoryOperation, bool]] = field(
         default_factory=list
     )
     """Entries of bundle connections to compare later; the last field is true for a failure."""
-    outdated: set[objects.HistoryOperation] = field(default_factory=set)
+    outdated: set[HistoryOperation] = field(default_factory=set)
     """Expired failures of recurring operations. These operations are scheduled again."""
     compares_restart: dict[tuple[Primitive, Node, str, int], bool] = field(default_factory=dict)
     """Whether restart digests are compared, by resource, node, task and interval."""

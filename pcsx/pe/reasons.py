@@ -56,7 +56,6 @@ class Why(StrEnum):
     NOT_SERVING = "not-serving"
     TICKET = "ticket"
     LOCKED = "locked"
-    NOT_DISCOVERED = "not-discovered"
     NO_CAPACITY = "no-capacity"
     NODE_UNAVAILABLE = "node-unavailable"
     STANDBY_AFTER_FAILURE = "standby-after-failure"
@@ -75,9 +74,6 @@ class Why(StrEnum):
     CANNOT_FENCE = "cannot-fence"
     RESTARTED = "restarted"
     RELOADED = "reloaded"
-    MOVED = "moved"
-    MIGRATED = "migrated"
-    NOT_MIGRATED = "not-migrated"
     MIGRATION_FAILED = "migration-failed"
     MIGRATION_UNPROBED = "migration-unprobed"
     MIGRATION_UNKNOWN = "migration-unknown"
@@ -87,9 +83,7 @@ class Why(StrEnum):
     NO_MEMORY = "no-memory"
     NO_HOST_WITH_MEMORY = "no-host-with-memory"
     STOPPED = "stopped"
-    CANNOT_START = "cannot-start"
     NO_QUORUM = "no-quorum"
-    CONFIGURATION = "configuration"
 
 
 class QuorumBlock(StrEnum):
@@ -160,10 +154,6 @@ _SENTENCES: Final[dict[Why, str]] = {
     Why.TICKET: "{rsc} depends on the ticket {0} (constraint {1}), which is {2}.",
     Why.DATA_ELSEWHERE: "{rsc} cannot run on {node}, because its local data is on {0}.",
     Why.LOCKED: "{rsc} is locked to {node}, which was shut down cleanly (shutdown-lock).",
-    Why.NOT_DISCOVERED: (
-        "{rsc} can run only on the nodes listed in its location constraints with "
-        "resource-discovery=exclusive."
-    ),
     Why.NO_CAPACITY: "{node} does not have enough capacity left for {rsc}.",
     Why.NODE_UNAVAILABLE: "{node} cannot run resources: {0}.",
     Why.STANDBY_AFTER_FAILURE: "{node} cannot run resources: {0}.",
@@ -184,9 +174,6 @@ _SENTENCES: Final[dict[Why, str]] = {
     Why.CANNOT_FENCE: "{node} must be fenced, but cannot be: {0}.",
     Why.RESTARTED: "{rsc} will be restarted on {node}: {0}.",
     Why.RELOADED: "{rsc} will be reloaded on {node} because its parameters changed.",
-    Why.MOVED: "{rsc} will move from {0} to {node}: {1}.",
-    Why.MIGRATED: "{rsc} will be live-migrated from {0} to {node}.",
-    Why.NOT_MIGRATED: "{rsc} cannot be live-migrated from {0} to {node}: {1}.",
     Why.MIGRATION_FAILED: (
         "{rsc} keeps running on {node}, because its live migration to {0} failed ({1}). To try "
         "again, fix the cause and run pcsx resource cleanup {rsc}."
@@ -211,9 +198,7 @@ _SENTENCES: Final[dict[Why, str]] = {
         "it."
     ),
     Why.STOPPED: "{rsc} is stopped on {node}: {0}.",
-    Why.CANNOT_START: "{rsc} cannot start on {node}: {0}.",
     Why.NO_QUORUM: "The partition has no quorum, and no-quorum-policy is {0}.",
-    Why.CONFIGURATION: "{0}",
 }
 
 

@@ -20,22 +20,6 @@ UNUSABLE = -10 * INFINITY
 
 _FLOAT32: Final = Struct("f")
 
-__all__ = [
-    "INFINITY",
-    "NEVER",
-    "UNUSABLE",
-    "add_node_score",
-    "add_scores",
-    "add_to",
-    "ban",
-    "ban_everywhere",
-    "factor_of",
-    "has_usable",
-    "multiply",
-    "score_lines",
-    "score_text",
-]
-
 
 def to_single_precision(value: float) -> float:
     """Return *value* rounded to single precision, in which Pacemaker computes factors."""

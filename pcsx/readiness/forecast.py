@@ -19,7 +19,7 @@ from typing import Final
 
 from pcsx.catalog.tables import VOLUME_AGENTS
 from pcsx.cib.document import Cib
-from pcsx.cib.objects import LocationConstraint
+from pcsx.cib.objects.constraints import LocationConstraint
 from pcsx.cib.resources.health_checks import FAILS, configured
 from pcsx.cib.state.status import WILL_FAIL
 from pcsx.common.readiness_model import (
@@ -41,7 +41,6 @@ from pcsx.pe.read.working_set import working_set
 from pcsx.pe.reasons import Why
 from pcsx.pe.recovery.start_retries import is_harmless_retry, list_retriable_failures
 from pcsx.pe.schedule import decide
-from pcsx.pe.scores import INFINITY
 from pcsx.pe.simulation.injections import InjectedEvents
 from pcsx.pe.simulation.whatif import inject_events, with_bans
 from pcsx.readiness.candidates import Candidates
@@ -50,7 +49,7 @@ from pcsx.readiness.competition import has_competing_services
 from pcsx.readiness.parts import Part, is_healthy, is_stuck, list_parts, planned_node, should_run
 from pcsx.readiness.reader_fallback import attributes_after_loss
 from pcsx.text.listing import listed
-from pcsx.values import parse_score, score_of
+from pcsx.values import INFINITY, parse_score, score_of
 
 DOWN_MAX: Final = 20
 """The maximum number of services listed for one node."""

@@ -82,11 +82,6 @@ class Watchdog:
         self.refused = ""
         """The reason why `arm` failed."""
 
-    @property
-    def is_armed(self) -> bool:
-        """Return whether the device is open."""
-        return self._fd >= 0
-
     def arm(self, busy_s: float = 0) -> int:
         """Open the device, which then resets the machine unless petted; return the timeout in ms.
 

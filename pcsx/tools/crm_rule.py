@@ -7,7 +7,8 @@ from typing import Final
 
 from pcsx.cib.document import Cib
 from pcsx.cib.evaluate import RuleContext, holds, moment_of
-from pcsx.cib.objects import DateExpression, Document, Rule
+from pcsx.cib.objects.document import Document
+from pcsx.cib.objects.rules import DateExpression, Rule
 from pcsx.tools.call import Program, ToolCall
 from pcsx.tools.exits import (
     BAD_DATA,

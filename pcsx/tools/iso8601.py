@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 from typing import Any, Final
 
 from pcsx.cib.evaluate import later_by, moment_of
-from pcsx.cib.objects import Duration
+from pcsx.cib.objects.rules import Duration
 from pcsx.tools.call import Program, ToolCall
 from pcsx.tools.exits import ERROR, INVALID_PARAMETER, OK, ToolError
 from pcsx.tools.markup import counted

@@ -48,7 +48,6 @@ def installed(tmp_path: Path) -> InstalledAgents:
 
 def test_providers_and_types_are_those_that_are_programs(installed: InstalledAgents):
     assert installed.providers() == ["acme", "heartbeat", "pacemaker", "pcsx"]
-    assert installed.providers("Dummy") == ["acme", "heartbeat"]
     assert installed.types("ocf", "heartbeat") == ["Dummy", "IPaddr2"]
     assert installed.types("ocf") == [
         "Dummy",
@@ -125,19 +124,6 @@ def test_every_agent_that_is_listed_is_found_by_its_name(installed: InstalledAge
         assert path is not None and path.is_file(), name
         assert parse_agent(str(name)) == name
         assert installed.fingerprint(name) is not None
-
-
-def test_a_bare_type_means_all_that_are_called_so(installed: InstalledAgents):
-    def means(text: str) -> list[str]:
-        return [str(name) for name in installed.alternatives(text)]
-
-    assert means("IPaddr2") == ["ocf:heartbeat:IPaddr2"]
-    assert means("Dummy") == ["ocf:acme:Dummy", "ocf:heartbeat:Dummy"]
-    assert means("ipaddr2") == ["ocf:heartbeat:IPaddr2"]
-    assert means("ocf:IPaddr2") == ["ocf:heartbeat:IPaddr2"]
-    assert means("ocf:heartbeat:Dummy") == ["ocf:heartbeat:Dummy"]
-    assert means("ocf:heartbeat:Nothing") == []
-    assert means("") == []
 
 
 def test_instances_of_a_template_unit_are_there(installed: InstalledAgents):

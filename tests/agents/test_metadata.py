@@ -84,11 +84,7 @@ def test_change_of_a_parameter_that_is_not_reloadable_restarts():
 
 def test_actions_have_their_advised_times_and_roles():
     promoted = OCF.actions[1]
-    assert (promoted.timeout_ms, promoted.interval_ms, promoted.start_delay_ms) == (
-        5000,
-        10_000,
-        1000,
-    )
+    assert (promoted.timeout_ms, promoted.interval_ms) == (5000, 10_000)
     assert promoted.role is RoleName.PROMOTED and promoted.depth == "10"
     assert OCF.actions[2].role is RoleName.UNPROMOTED
     on = FENCE.action("on")

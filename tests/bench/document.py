@@ -13,7 +13,7 @@ from collections.abc import Callable
 from pcsx import cli
 from pcsx.cib.document import Cib
 from pcsx.cib.editable import unseal
-from pcsx.cib.schema import check_shape
+from pcsx.cib.schema.shape import check_shape
 from pcsx.cib.validation.configuration import check
 from pcsx.shell.agents.lookup import Agents
 from pcsx.shell.completion.complete import LineAdviser
@@ -21,7 +21,7 @@ from pcsx.shell.completion.facts import CompletionFacts
 from pcsx.shell.completion.marks import Marker
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.tree import Tree
-from pcsx.shell.crm import show
+from pcsx.shell.crm.printing import show
 from tests.bench.figures import median
 
 LINES = (

@@ -24,7 +24,7 @@ from pcsx.agents.invoke import Host
 from pcsx.agents.types import Exit, Invocation
 from pcsx.daemon.effects import Spawn
 from pcsx.daemon.events import ChildExited
-from pcsx.daemon.executor.executor import ExecuteOrder, OperationReport
+from pcsx.daemon.executor.port import ExecuteOrder, OperationReport
 from pcsx.daemon.io.children import Children, boottime_ms
 from pcsx.daemon.state.records import ActionOrder
 from pcsx.values import Now

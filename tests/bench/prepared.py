@@ -22,7 +22,7 @@ from pathlib import Path
 from typing import Any
 
 from pcsx.cib.document import Cib
-from pcsx.cib.objects import Document
+from pcsx.cib.objects.document import Document
 from pcsx.cib.state.status import NodeStateRecord, OperationRecord, ResourceHistory, Situation, bare
 from pcsx.daemon.effects import PlanTransition, PrepareLoss
 from pcsx.daemon.io.planner import Planner

@@ -30,7 +30,8 @@ from typing import Any, Final
 from tabulate import tabulate
 
 from pcsx.cib.document import Cib
-from pcsx.cib.objects import Document, NodeState
+from pcsx.cib.objects.document import Document
+from pcsx.cib.objects.status import NodeState
 from pcsx.cib.state.status import Situation, bare
 from pcsx.daemon.controller.past_decisions import Decisions
 from pcsx.daemon.effects import PlanTransition

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from pcsx.cib.editable import seal, unseal
-from pcsx.shell.crm import Workspace, read
+from pcsx.shell.crm.reading import read
+from pcsx.shell.crm.workspace import Workspace
 from tests.change.support import LiveShell
 
 SERVICE = "ocf:test:Service"

@@ -21,7 +21,9 @@ from pcsx.errors import Finding, Refused, Severity
 from pcsx.pe.digests import digest_of
 from pcsx.protocol import GetStatus, RingStatus
 from pcsx.shell.core.run import Run
-from pcsx.shell.crm import Workspace, read, show
+from pcsx.shell.crm.printing import show
+from pcsx.shell.crm.reading import read
+from pcsx.shell.crm.workspace import Workspace
 from pcsx.shell.editing.session import Session
 from pcsx.shell.invocation import runner
 from pcsx.shell.sources import shadows

@@ -23,8 +23,10 @@ from pcsx.cib.evaluate import (
     period_ms_of,
     seconds_of,
 )
-from pcsx.cib.objects import DateSpec, Document, Duration, MetaAttributes, Rule
 from pcsx.cib.objects.base import XmlObject
+from pcsx.cib.objects.document import Document
+from pcsx.cib.objects.nvpairs import MetaAttributes
+from pcsx.cib.objects.rules import DateSpec, Duration, Rule
 from pcsx.values import INFINITY, TIMER_MS_MAX, parse_duration_ms, parse_score, score_of
 
 NOON = datetime(2005, 1, 20, 12, 0, tzinfo=UTC)

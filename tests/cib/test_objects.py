@@ -1,27 +1,18 @@
-"""Reading a CIB object and writing it back loses nothing."""
+"""The CIB's elements are read into immutable objects."""
 
 from __future__ import annotations
 
-import dataclasses
 import pickle
 
 import pytest
 from lxml import etree
 
 from pcsx.cib.document import Cib
-from pcsx.cib.objects import (
-    Document,
-    HistoryOperation,
-    LocationConstraint,
-    NodeState,
-    NvPair,
-    Operation,
-    PrimitiveDefinition,
-    XmlObject,
-)
-from tests.outside import SCHEDULER_CASES, needs_scheduler_cases
-
-Canon = tuple[str, tuple[tuple[str, str], ...], tuple[object, ...]]
+from pcsx.cib.objects.constraints import LocationConstraint
+from pcsx.cib.objects.document import Document
+from pcsx.cib.objects.nvpairs import NvPair
+from pcsx.cib.objects.resources import Operation, PrimitiveDefinition
+from pcsx.cib.objects.status import HistoryOperation
 
 PRIMITIVE = """
 <primitive id="vip" class="ocf" provider="heartbeat" type="IPaddr2" odd="kept">
@@ -32,23 +23,14 @@ PRIMITIVE = """
 """
 
 
-def canon(element: etree._Element) -> Canon:
-    attributes = tuple(sorted((str(k), str(v)) for k, v in element.attrib.items()))
-    return str(element.tag), attributes, tuple(sorted(map(canon, element), key=repr))
-
-
 def parsed(text: str) -> etree._Element:
     return etree.fromstring(text, etree.XMLParser(remove_blank_text=True))
 
 
-def test_unknown_attributes_and_children_ride_along() -> None:
-    element = parsed(PRIMITIVE)
-    assert canon(PrimitiveDefinition.from_xml(element).to_xml()) == canon(element)
-
-
-def test_written_object_reads_back_equal() -> None:
-    value = PrimitiveDefinition.from_xml(parsed(PRIMITIVE))
-    assert PrimitiveDefinition.from_xml(value.to_xml()) == value
+def test_unknown_attributes_are_kept_and_unknown_children_are_ignored() -> None:
+    primitive = PrimitiveDefinition.from_xml(parsed(PRIMITIVE))
+    assert primitive.extra == (("odd", "kept"),)
+    assert primitive.meta[0].get("priority") == "5"
 
 
 def test_values_are_frozen_hashable_and_travel_between_processes() -> None:
@@ -57,13 +39,6 @@ def test_values_are_frozen_hashable_and_travel_between_processes() -> None:
     assert hash(value) == hash(PrimitiveDefinition.from_xml(parsed(PRIMITIVE)))
     with pytest.raises(AttributeError):
         value.id = "other"  # type: ignore[misc]
-
-
-def test_a_value_is_changed_by_making_another() -> None:
-    pair = NvPair(id="1", name="a", value="b")
-    assert pair.replaced(value="c") == NvPair(id="1", name="a", value="c")
-    assert dataclasses.replace(pair, value="c") == pair.replaced(value="c")
-    assert [field.name for field in dataclasses.fields(pair)][:2] == ["id", "id_ref"]
 
 
 def test_a_field_that_there_is_not_is_refused() -> None:
@@ -77,7 +52,7 @@ def test_the_options_of_an_operation_are_all_that_stands_on_it_but_the_id() -> N
 
 
 def test_a_history_entry_tells_what_was_expected() -> None:
-    entry = HistoryOperation.from_xml(
+    entry = HistoryOperation(
         parsed(
             '<lrm_rsc_op id="a_last_0" operation="monitor" interval="0" op-status="0" '
             'rc-code="7" call-id="3" transition-key="4:12:7:uuid" last-rc-change="99"/>'
@@ -94,7 +69,7 @@ def test_a_history_entry_tells_what_was_expected() -> None:
 
 
 def test_a_history_entry_without_numbers_is_read_all_the_same() -> None:
-    entry = HistoryOperation.from_xml(parsed('<lrm_rsc_op id="a" rc-code="x"/>'))
+    entry = HistoryOperation(parsed('<lrm_rsc_op id="a" rc-code="x"/>'))
     assert (entry.exit_code, entry.status, entry.expected, entry.call_id) == (-1, -2, -1, -1)
 
 
@@ -106,25 +81,3 @@ def test_the_document_finds_elements_anywhere_by_id() -> None:
     found = Document(cib).find(LocationConstraint, "l")
     assert found is not None and found.node == "b"
     assert Document(cib).find(LocationConstraint, "m") is None
-
-
-@needs_scheduler_cases
-def test_no_golden_document_loses_anything() -> None:
-    for path in sorted(SCHEDULER_CASES.glob("xml/*.xml"))[::8]:
-        document = Document(Cib.from_bytes(path.read_bytes()))
-        objects: list[XmlObject] = [
-            *document.crm_config,
-            *document.nodes,
-            *document.resources,
-            *document.constraints,
-            *document.tags,
-            *document.states,
-            *document.tickets,
-        ]
-        for value in objects:
-            element = value.to_xml()
-            again = type(value).from_xml(element).to_xml()
-            assert canon(again) == canon(element), path.name
-        states = [canon(value.to_xml()) for value in document.states]
-        tree = Cib.from_bytes(path.read_bytes()).tree
-        assert states == [canon(e) for e in tree.iterfind(f"status/{NodeState.tag}")], path.name

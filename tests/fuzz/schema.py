@@ -21,7 +21,7 @@ from random import Random
 from lxml import etree
 
 from pcsx.cib.document import Cib
-from pcsx.cib.schema import check_shape
+from pcsx.cib.schema.shape import check_shape
 from pcsx.cib.validation.configuration import check
 from pcsx.errors import Severity
 

@@ -10,7 +10,9 @@ import pytest
 from pcsx.cib.document import Cib
 from pcsx.cib.editable import unseal
 from pcsx.errors import PcsxError, Refused
-from pcsx.shell.crm import Workspace, read, show
+from pcsx.shell.crm.printing import show
+from pcsx.shell.crm.reading import read
+from pcsx.shell.crm.workspace import Workspace
 from tests.fuzz.input_support import CRM, NODES
 from tests.fuzz.language import Language
 from tests.fuzz.words import Words

@@ -17,7 +17,6 @@ from pcsx.ring.port import EntryKind, LogEntry, Persist
 from pcsx.ring.quorum import Voters, weights
 from pcsx.ring.transport import heart_port
 from pcsx.ring.transport.frames import (
-    BeatHeard,
     FeatureOffer,
     PeerMessage,
     PeerState,
@@ -379,7 +378,7 @@ class Judge:
 
     def reported(self, machine: Machine, frame: object) -> None:
         """Check that a heart reports nothing from a removed node to its brain."""
-        if not isinstance(frame, PeerMessage | BeatHeard | PeerState):
+        if not isinstance(frame, PeerMessage | PeerState):
             return
         if isinstance(frame, PeerState) and frame.reach is not Reach.UP:
             return

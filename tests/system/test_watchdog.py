@@ -167,7 +167,7 @@ def device_with(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
 def test_unreliable_driver_is_refused(device_with, driver, refusal):
     device = device_with(driver)
     assert device.arm() == 0 and refusal in device.refused
-    assert not device.is_armed
+    assert device._fd < 0
 
 
 @pytest.mark.parametrize(("action", "timeout_ms"), [("reset", 7000), ("none", 0)])

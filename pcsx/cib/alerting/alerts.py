@@ -8,7 +8,7 @@ from typing import Final
 from pcsx.cib.alerting.bundled_alerts import PREFIX
 from pcsx.cib.document import Cib
 from pcsx.cib.evaluate import RuleContext, fill
-from pcsx.cib.objects import Document
+from pcsx.cib.objects.document import Document
 from pcsx.cib.objects.others import Alert, Recipient
 from pcsx.common.lean import dataclass
 from pcsx.values import parse_bool, parse_duration_ms

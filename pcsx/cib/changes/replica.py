@@ -64,15 +64,6 @@ class Proposal:
     exact: bool = False
     """Whether any other change since *base* is a conflict."""
 
-    def to_json(self) -> dict[str, object]:
-        """Return the proposal as plain JSON, for the network."""
-        return {**asdict(self), "patch": self.patch.decode("utf-8", "replace")}
-
-    @classmethod
-    def from_json(cls, value: Any) -> Proposal:
-        """Read the output of `to_json`. Raise `Refused` if it is invalid."""
-        return _from_json(cls, value)
-
 
 @dataclass(frozen=True, slots=True)
 class Change:

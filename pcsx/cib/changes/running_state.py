@@ -125,7 +125,6 @@ class RunningState:
     failures: tuple[NodeValue, ...] = ()
     unfencing: tuple[NodeValue, ...] = ()
     tickets: tuple[tuple[str, tickets.Pairs], ...] = ()
-    records: tuple[StateRecord, ...] = ()
 
 
 def kind_of(stored_name: str) -> TransientKind:
@@ -161,7 +160,6 @@ def read(cib: Cib) -> RunningState:
         failures=of_kind(TransientKind.FAILURE),
         unfencing=of_kind(TransientKind.UNFENCING),
         tickets=tuple((id, tuple(sorted(state.items()))) for id, state in states),
-        records=tuple(sorted(records_of(cib).values())),
     )
 
 

@@ -28,7 +28,6 @@ class Deleted:
 
     cib: Cib
     notes: tuple[str, ...]
-    primitives: tuple[str, ...]
 
 
 def delete(cib: Cib, id: str) -> Deleted:
@@ -49,7 +48,7 @@ def delete(cib: Cib, id: str) -> Deleted:
         notes.extend(f"Deleting Resource - {name}" for name in deleted)
         remove(outermost)
 
-    return Deleted(edited(cib, change), tuple(notes), tuple(deleted))
+    return Deleted(edited(cib, change), tuple(notes))
 
 
 def _outermost_to_delete(element: Element) -> Element:

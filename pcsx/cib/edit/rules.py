@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Final
 
 from lxml import etree
 
-from pcsx.cib.edit.tree import Element, clean_id, free_id, refuse
+from pcsx.cib.edit.tree import Element, clean_id, refuse
 from pcsx.common.lean import dataclass
 from pcsx.values import NOT_IN_XML
 
@@ -488,19 +488,3 @@ def _build_set_condition(conf: Element, part: Part, rule_id: str, taken: set[str
             if interval:
                 element.set("interval", interval)
             return element
-
-
-__all__ = [
-    "AgentCondition",
-    "AttributeCondition",
-    "CompoundRule",
-    "Date",
-    "OperationCondition",
-    "Part",
-    "Spec",
-    "as_rule",
-    "free_id",
-    "parse",
-    "rule_element",
-    "set_rule_element",
-]

@@ -16,7 +16,8 @@ from lxml import etree
 
 from pcsx.cib.document import Cib
 from pcsx.cib.evaluate import RuleContext, fill
-from pcsx.cib.objects import Document, InstanceAttributes, MetaAttributes, NvBlock
+from pcsx.cib.objects.document import Document
+from pcsx.cib.objects.nvpairs import InstanceAttributes, MetaAttributes, NvBlock
 from pcsx.cib.properties.cluster_options import cluster_options
 from pcsx.common.fence_kinds import is_plugin, is_sbd
 from pcsx.common.lean import dataclass

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import ClassVar
 
-from pcsx.cib.objects.base import NOTHING, Extra, XmlObject, attribute, many, one
+from pcsx.cib.objects.base import XmlObject, attribute, many, one
 from pcsx.cib.objects.rules import Rule
 
 
@@ -13,7 +13,6 @@ class ResourceRef(XmlObject):
 
     tag: ClassVar[str] = "resource_ref"
     id: str | None = attribute()
-    extra: Extra = NOTHING
 
 
 class ResourceSet(XmlObject):
@@ -31,7 +30,6 @@ class ResourceSet(XmlObject):
     kind: str | None = attribute()
     symmetrical: str | None = attribute()
     resources: tuple[ResourceRef, ...] = many(ResourceRef)
-    extra: Extra = NOTHING
 
 
 class Lifetime(XmlObject):
@@ -40,7 +38,6 @@ class Lifetime(XmlObject):
     tag: ClassVar[str] = "lifetime"
     id: str | None = attribute()
     rules: tuple[Rule, ...] = many(Rule)
-    extra: Extra = NOTHING
 
 
 class LocationConstraint(XmlObject):
@@ -57,7 +54,6 @@ class LocationConstraint(XmlObject):
     sets: tuple[ResourceSet, ...] = many(ResourceSet)
     rules: tuple[Rule, ...] = many(Rule)
     lifetime: Lifetime | None = one(Lifetime)
-    extra: Extra = NOTHING
 
 
 class ColocationConstraint(XmlObject):
@@ -74,7 +70,6 @@ class ColocationConstraint(XmlObject):
     influence: str | None = attribute()
     sets: tuple[ResourceSet, ...] = many(ResourceSet)
     lifetime: Lifetime | None = one(Lifetime)
-    extra: Extra = NOTHING
 
 
 class OrderConstraint(XmlObject):
@@ -92,7 +87,6 @@ class OrderConstraint(XmlObject):
     require_all: str | None = attribute("require-all")
     sets: tuple[ResourceSet, ...] = many(ResourceSet)
     lifetime: Lifetime | None = one(Lifetime)
-    extra: Extra = NOTHING
 
 
 class TicketConstraint(XmlObject):
@@ -105,7 +99,6 @@ class TicketConstraint(XmlObject):
     ticket: str | None = attribute()
     loss_policy: str | None = attribute()
     sets: tuple[ResourceSet, ...] = many(ResourceSet)
-    extra: Extra = NOTHING
 
 
 Constraint = LocationConstraint | ColocationConstraint | OrderConstraint | TicketConstraint

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import ClassVar
 
-from pcsx.cib.objects.base import NOTHING, Extra, XmlObject, attribute, many
+from pcsx.cib.objects.base import XmlObject, attribute, many
 from pcsx.cib.objects.nvpairs import InstanceAttributes, Utilization
 
 
@@ -19,7 +19,6 @@ class NodeDefinition(XmlObject):
     description: str | None = attribute()
     attributes: tuple[InstanceAttributes, ...] = many(InstanceAttributes)
     utilization: tuple[Utilization, ...] = many(Utilization)
-    extra: Extra = NOTHING
 
 
 class ObjectRef(XmlObject):
@@ -27,7 +26,6 @@ class ObjectRef(XmlObject):
 
     tag: ClassVar[str] = "obj_ref"
     id: str | None = attribute()
-    extra: Extra = NOTHING
 
 
 class Tag(XmlObject):
@@ -36,4 +34,3 @@ class Tag(XmlObject):
     tag: ClassVar[str] = "tag"
     id: str | None = attribute()
     refs: tuple[ObjectRef, ...] = many(ObjectRef)
-    extra: Extra = NOTHING

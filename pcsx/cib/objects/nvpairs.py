@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import ClassVar
 
-from pcsx.cib.objects.base import NOTHING, Extra, XmlObject, attribute, many, one
+from pcsx.cib.objects.base import XmlObject, attribute, many, one
 from pcsx.cib.objects.rules import Rule
 
 
@@ -16,7 +16,6 @@ class NvPair(XmlObject):
     id_ref: str | None = attribute()
     name: str | None = attribute()
     value: str | None = attribute()
-    extra: Extra = NOTHING
 
 
 class NvBlock(XmlObject):
@@ -27,7 +26,6 @@ class NvBlock(XmlObject):
     score: str | None = attribute()
     rule: Rule | None = one(Rule)
     pairs: tuple[NvPair, ...] = many(NvPair)
-    extra: Extra = NOTHING
 
     def get(self, name: str) -> str | None:
         """Return the value of the first pair called *name*. The rule is ignored."""

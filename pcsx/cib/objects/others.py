@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import ClassVar
 
-from pcsx.cib.objects.base import NOTHING, Extra, XmlObject, attribute, many, one
+from pcsx.cib.objects.base import XmlObject, attribute, many, one
 from pcsx.cib.objects.nvpairs import InstanceAttributes, MetaAttributes
 
 
@@ -19,7 +19,6 @@ class FencingLevel(XmlObject):
     target_value: str | None = attribute()
     index: str | None = attribute()
     devices: str | None = attribute()
-    extra: Extra = NOTHING
 
 
 class AclPermission(XmlObject):
@@ -33,7 +32,6 @@ class AclPermission(XmlObject):
     object_type: str | None = attribute()
     attribute_: str | None = attribute()
     description: str | None = attribute()
-    extra: Extra = NOTHING
 
 
 class AclRole(XmlObject):
@@ -43,7 +41,6 @@ class AclRole(XmlObject):
     id: str | None = attribute()
     description: str | None = attribute()
     permissions: tuple[AclPermission, ...] = many(AclPermission)
-    extra: Extra = NOTHING
 
 
 class AclRoleRef(XmlObject):
@@ -51,7 +48,6 @@ class AclRoleRef(XmlObject):
 
     tag: ClassVar[str] = "role"
     id: str | None = attribute()
-    extra: Extra = NOTHING
 
 
 class AclTarget(XmlObject):
@@ -61,7 +57,6 @@ class AclTarget(XmlObject):
     id: str | None = attribute()
     name: str | None = attribute()
     roles: tuple[AclRoleRef, ...] = many(AclRoleRef)
-    extra: Extra = NOTHING
 
 
 class AclGroup(XmlObject):
@@ -71,7 +66,6 @@ class AclGroup(XmlObject):
     id: str | None = attribute()
     name: str | None = attribute()
     roles: tuple[AclRoleRef, ...] = many(AclRoleRef)
-    extra: Extra = NOTHING
 
 
 class AlertAttribute(XmlObject):
@@ -80,28 +74,21 @@ class AlertAttribute(XmlObject):
     tag: ClassVar[str] = "attribute"
     id: str | None = attribute()
     name: str | None = attribute()
-    extra: Extra = NOTHING
 
 
-class _SelectKind(XmlObject):
-    """A kind of event that causes alerts. Only its subclasses are used."""
-
-    extra: Extra = NOTHING
-
-
-class SelectNodes(_SelectKind):
+class SelectNodes(XmlObject):
     """Nodes that join or leave."""
 
     tag: ClassVar[str] = "select_nodes"
 
 
-class SelectFencing(_SelectKind):
+class SelectFencing(XmlObject):
     """Fencing operations."""
 
     tag: ClassVar[str] = "select_fencing"
 
 
-class SelectResources(_SelectKind):
+class SelectResources(XmlObject):
     """Resource operations."""
 
     tag: ClassVar[str] = "select_resources"
@@ -112,7 +99,6 @@ class SelectAttributes(XmlObject):
 
     tag: ClassVar[str] = "select_attributes"
     attributes: tuple[AlertAttribute, ...] = many(AlertAttribute)
-    extra: Extra = NOTHING
 
 
 class AlertSelect(XmlObject):
@@ -123,7 +109,6 @@ class AlertSelect(XmlObject):
     fencing: SelectFencing | None = one(SelectFencing)
     resources: SelectResources | None = one(SelectResources)
     attributes: SelectAttributes | None = one(SelectAttributes)
-    extra: Extra = NOTHING
 
 
 class Recipient(XmlObject):
@@ -135,7 +120,6 @@ class Recipient(XmlObject):
     description: str | None = attribute()
     meta: tuple[MetaAttributes, ...] = many(MetaAttributes)
     params: tuple[InstanceAttributes, ...] = many(InstanceAttributes)
-    extra: Extra = NOTHING
 
 
 class Alert(XmlObject):
@@ -149,4 +133,3 @@ class Alert(XmlObject):
     meta: tuple[MetaAttributes, ...] = many(MetaAttributes)
     params: tuple[InstanceAttributes, ...] = many(InstanceAttributes)
     recipients: tuple[Recipient, ...] = many(Recipient)
-    extra: Extra = NOTHING

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import ClassVar
 
-from pcsx.cib.objects.base import NOTHING, Extra, XmlObject, attribute, many, one
+from pcsx.cib.objects.base import XmlObject, attribute, many, one
 from pcsx.cib.objects.nvpairs import InstanceAttributes, MetaAttributes, Utilization
 
 
@@ -25,7 +25,6 @@ class Operation(XmlObject):
     description: str | None = attribute()
     meta: tuple[MetaAttributes, ...] = many(MetaAttributes)
     params: tuple[InstanceAttributes, ...] = many(InstanceAttributes)
-    extra: Extra = NOTHING
 
     def options(self) -> dict[str, str]:
         """Return the attributes of the element with their names in the CIB, except the id."""
@@ -42,7 +41,7 @@ class Operation(XmlObject):
             "description": self.description,
         }
         options = {name: value for name, value in named.items() if value is not None}
-        options.update(self.extra.attributes)
+        options.update(self.extra)
         return options
 
 
@@ -53,7 +52,6 @@ class Operations(XmlObject):
     id: str | None = attribute()
     id_ref: str | None = attribute()
     ops: tuple[Operation, ...] = many(Operation)
-    extra: Extra = NOTHING
 
 
 class ResourceDefinition(XmlObject):
@@ -70,8 +68,7 @@ class ResourceDefinition(XmlObject):
         values = {"id": self.id}
         if self.description is not None:
             values["description"] = self.description
-        rest: Extra = getattr(self, "extra", Extra())
-        values.update(rest.attributes)
+        values.update(self.extra)
         return values
 
 
@@ -84,7 +81,6 @@ class PrimitiveDefinition(ResourceDefinition):
     type: str | None = attribute()
     template: str | None = attribute()
     operations: Operations | None = one(Operations)
-    extra: Extra = NOTHING
 
     def attributes(self) -> dict[str, str]:
         """Return the XML attributes of the element, which act as meta attributes."""
@@ -111,7 +107,6 @@ class GroupDefinition(ResourceDefinition):
 
     tag: ClassVar[str] = "group"
     members: tuple[PrimitiveDefinition, ...] = many(PrimitiveDefinition)
-    extra: Extra = NOTHING
 
 
 class CloneDefinition(ResourceDefinition):
@@ -121,7 +116,6 @@ class CloneDefinition(ResourceDefinition):
     contents: tuple[PrimitiveDefinition | GroupDefinition, ...] = many(
         PrimitiveDefinition, GroupDefinition
     )
-    extra: Extra = NOTHING
 
 
 class ContainerImage(XmlObject):
@@ -135,7 +129,6 @@ class ContainerImage(XmlObject):
     run_command: str | None = attribute()
     network: str | None = attribute()
     options: str | None = attribute()
-    extra: Extra = NOTHING
 
 
 class Docker(ContainerImage):
@@ -164,7 +157,6 @@ class PortMapping(XmlObject):
     port: str | None = attribute()
     internal_port: str | None = attribute()
     range: str | None = attribute()
-    extra: Extra = NOTHING
 
 
 class Network(XmlObject):
@@ -178,7 +170,6 @@ class Network(XmlObject):
     control_port: str | None = attribute()
     add_host: str | None = attribute()
     ports: tuple[PortMapping, ...] = many(PortMapping)
-    extra: Extra = NOTHING
 
 
 class StorageMapping(XmlObject):
@@ -190,7 +181,6 @@ class StorageMapping(XmlObject):
     source_dir_root: str | None = attribute()
     target_dir: str | None = attribute()
     options: str | None = attribute()
-    extra: Extra = NOTHING
 
 
 class Storage(XmlObject):
@@ -199,7 +189,6 @@ class Storage(XmlObject):
     tag: ClassVar[str] = "storage"
     id: str | None = attribute()
     mappings: tuple[StorageMapping, ...] = many(StorageMapping)
-    extra: Extra = NOTHING
 
 
 class BundleDefinition(ResourceDefinition):
@@ -212,4 +201,3 @@ class BundleDefinition(ResourceDefinition):
     network: Network | None = one(Network)
     storage: Storage | None = one(Storage)
     primitive: PrimitiveDefinition | None = one(PrimitiveDefinition)
-    extra: Extra = NOTHING

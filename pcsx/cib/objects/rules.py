@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import ClassVar
 
-from pcsx.cib.objects.base import NOTHING, Extra, XmlObject, attribute, many_of, one
+from pcsx.cib.objects.base import XmlObject, attribute, many_of, one
 
 
 class Expression(XmlObject):
@@ -17,7 +17,6 @@ class Expression(XmlObject):
     value: str | None = attribute()
     type: str | None = attribute()
     value_source: str | None = attribute()
-    extra: Extra = NOTHING
 
 
 class DateSpec(XmlObject):
@@ -36,7 +35,6 @@ class DateSpec(XmlObject):
     years: str | None = attribute()
     weekyears: str | None = attribute()
     moon: str | None = attribute()
-    extra: Extra = NOTHING
 
 
 class Duration(XmlObject):
@@ -51,7 +49,6 @@ class Duration(XmlObject):
     hours: str | None = attribute()
     minutes: str | None = attribute()
     seconds: str | None = attribute()
-    extra: Extra = NOTHING
 
 
 class DateExpression(XmlObject):
@@ -64,7 +61,6 @@ class DateExpression(XmlObject):
     end: str | None = attribute()
     duration: Duration | None = one(Duration)
     date_spec: DateSpec | None = one(DateSpec)
-    extra: Extra = NOTHING
 
 
 class RscExpression(XmlObject):
@@ -75,7 +71,6 @@ class RscExpression(XmlObject):
     class_: str | None = attribute("class")
     provider: str | None = attribute()
     type: str | None = attribute()
-    extra: Extra = NOTHING
 
 
 class OpExpression(XmlObject):
@@ -85,7 +80,6 @@ class OpExpression(XmlObject):
     id: str | None = attribute()
     name: str | None = attribute()
     interval: str | None = attribute()
-    extra: Extra = NOTHING
 
 
 class Rule(XmlObject):
@@ -101,7 +95,6 @@ class Rule(XmlObject):
     conditions: tuple[Condition, ...] = many_of(
         lambda: (Expression, DateExpression, RscExpression, OpExpression, Rule)
     )
-    extra: Extra = NOTHING
 
 
 Condition = Rule | Expression | DateExpression | RscExpression | OpExpression

@@ -7,12 +7,11 @@ other objects, they convert numbers at once, because nothing needs the original 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from copy import deepcopy
 from typing import ClassVar, Final
 
 from lxml import etree
 
-from pcsx.cib.objects.base import NOTHING, Extra, XmlObject, attribute, attributes_of, many, one
+from pcsx.cib.objects.base import XmlObject, attribute, attributes_of, many, one
 from pcsx.cib.objects.nvpairs import InstanceAttributes, Utilization
 
 
@@ -85,15 +84,6 @@ class HistoryOperation:
     def __hash__(self) -> int:
         return hash(self._element)
 
-    @classmethod
-    def from_xml(cls, element: etree._Element) -> HistoryOperation:
-        """Create the object from *element*."""
-        return cls(element)
-
-    def to_xml(self) -> etree._Element:
-        """Return the operation as a new element."""
-        return deepcopy(self._element)
-
     @property
     def attributes(self) -> dict[str, str]:
         """Return all attributes as text."""
@@ -116,15 +106,6 @@ class ResourceOperations:
         self._operations: tuple[HistoryOperation, ...] | None = None
         self._is_plain_probe: bool | None = None
         self.id: str = element.get("id") or ""
-
-    @classmethod
-    def from_xml(cls, element: etree._Element) -> ResourceOperations:
-        """Create the object from *element*."""
-        return cls(element)
-
-    def to_xml(self) -> etree._Element:
-        """Return the history as a new element."""
-        return deepcopy(self._element)
 
     def has_same_text(self, other: ResourceOperations) -> bool:
         """Return whether both have the same XML text."""
@@ -212,10 +193,6 @@ class ExecutorHistory:
         """Create the object from *element*."""
         return cls(element)
 
-    def to_xml(self) -> etree._Element:
-        """Return everything as a new element."""
-        return deepcopy(self._element)
-
     def histories(self) -> Iterator[ResourceOperations]:
         """Return the histories of all resources, in the order of the CIB."""
         if self._chosen is None:  # cached: they are read more than once
@@ -231,7 +208,6 @@ class TransientAttributes(XmlObject):
     id: str | None = attribute()
     attributes: tuple[InstanceAttributes, ...] = many(InstanceAttributes)
     utilization: tuple[Utilization, ...] = many(Utilization)
-    extra: Extra = NOTHING
 
 
 class NodeState(XmlObject):
@@ -248,7 +224,6 @@ class NodeState(XmlObject):
     node_in_maintenance: str | None = attribute("node_in_maintenance")
     transient: tuple[TransientAttributes, ...] = many(TransientAttributes)
     lrm: ExecutorHistory | None = one(ExecutorHistory)  # type: ignore[arg-type]
-    extra: Extra = NOTHING
 
     @property
     def histories(self) -> Iterator[ResourceOperations]:
@@ -264,4 +239,3 @@ class TicketState(XmlObject):
     granted: str | None = attribute()
     last_granted: str | None = attribute()
     standby: str | None = attribute()
-    extra: Extra = NOTHING

@@ -91,13 +91,13 @@ def _next_spec_boundary(spec: DateSpec, now: datetime) -> datetime | None:
     # If a coarser unit does not match, nothing can change before that unit ends.
     without_time = dict.fromkeys(("hours", "minutes", "seconds"))
     for finer, end in zip(_FINER, (next_year, next_month, day + timedelta(days=1)), strict=True):
-        if not in_spec(spec.replaced(**dict.fromkeys(finer), **without_time), now):
+        if not in_spec(replace(spec, **dict.fromkeys(finer), **without_time), now):
             return end
     next_hour = second.replace(minute=0, second=0) + timedelta(hours=1)
-    if not in_spec(spec.replaced(minutes=None, seconds=None), now):
+    if not in_spec(replace(spec, minutes=None, seconds=None), now):
         return next_hour
     next_minute = second.replace(second=0) + timedelta(minutes=1)
-    if not in_spec(spec.replaced(seconds=None), now):
+    if not in_spec(replace(spec, seconds=None), now):
         return next_minute
 
     # The specification matches now, and can stop matching when its finest unit ends.

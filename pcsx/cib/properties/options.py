@@ -684,11 +684,6 @@ QUORUM: Final = _table((
 """Options of quorum, by name."""
 
 
-def names_of(table: Table) -> list[str]:
-    """Return the names that we write, in the order of the table, without aliases."""
-    return list(dict.fromkeys(option.name for option in table.values()))
-
-
 def check_value(option: Option, value: str, subject: str) -> Iterator[Finding]:
     """Yield an error if *value* is invalid, or a warning if it is ignored or capped."""
     if not option.accepts(value):

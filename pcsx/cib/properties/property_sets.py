@@ -150,7 +150,8 @@ def _true_rules(
     cib: Cib, rules: list[etree._Element], wall: datetime, turns: list[int]
 ) -> set[etree._Element]:
     from pcsx.cib.evaluate import RuleContext, passes  # few clusters have such rules
-    from pcsx.cib.objects import Document, Rule
+    from pcsx.cib.objects.document import Document
+    from pcsx.cib.objects.rules import Rule
 
     context = RuleContext(wall, turns=turns)
     document = Document(cib)

@@ -53,10 +53,6 @@ class Removal:
         removed = set(self.removed)
         return any(removed.isdisjoint((order.dependent, order.dependency)) for order in self.orders)
 
-    def dependents_of(self, ids: Iterable[str]) -> set[str]:
-        """Return the remaining resources that needed one of *ids*, directly or in a chain."""
-        return reachable(ids, (link[::-1] for link in self.needs)).difference(self.removed)
-
     def to_xml(self) -> etree._Element:
         """Return the removal as a new element."""
         element = etree.Element(

@@ -3,7 +3,3 @@
 A single table (`grammar.py`) covers all releases of Pacemaker's schema, 1.0 to 4.0, with both names
 of renamed elements. `check_shape` returns invalid elements and attributes with their paths.
 """
-
-from pcsx.cib.schema.shape import check_shape, new_shape_findings
-
-__all__ = ["check_shape", "new_shape_findings"]

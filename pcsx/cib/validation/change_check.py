@@ -19,7 +19,7 @@ from pcsx.errors import Finding
 
 def check_cib(cib: Cib) -> list[Finding]:
     """Return all findings of *cib*, from the schema and from the other checks."""
-    from pcsx.cib.schema import check_shape  # lazy: read-only commands skip the schema
+    from pcsx.cib.schema.shape import check_shape
 
     checks = (check_shape, check, check_permissions, check_patterns, check_promotable_agents)
     return [finding for run_check in checks for finding in run_check(cib)]
@@ -46,6 +46,6 @@ def check_change(
         findings += [*check_permissions(new, old), *check_patterns(new, old)]
     if not schema:
         return findings
-    from pcsx.cib.schema import new_shape_findings
+    from pcsx.cib.schema.shape import new_shape_findings
 
     return [*new_shape_findings(old, new, touched), *findings]

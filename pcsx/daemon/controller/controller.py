@@ -366,7 +366,7 @@ class Controller:
         if not self.at_rest:
             return []
         self._removals.record_idle()
-        return [ControllerIdle(self.blocked)]
+        return [ControllerIdle()]
 
     # --- planning ---------------------------------------------------------------------------------
 

@@ -42,11 +42,6 @@ class Attributes:
         """Return when the first dampening delay ends."""
         return min((held.due_ms for held in self._held.values()), default=None)
 
-    def held(self, node: int, name: str) -> str | None:
-        """Return the value held for *node* (empty: to be deleted), or None if none is held."""
-        dampened = self._held.get(name)
-        return dampened.values.get(node) if dampened is not None else None
-
     def step(self, event: AttributeEvent, now: Now) -> list[AttributesToSend]:
         """Handle *event*; return the attributes to send now."""
         match event:

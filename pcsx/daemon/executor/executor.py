@@ -64,7 +64,6 @@ from pcsx.daemon.effects import ForgetStart, Kill, Spawn
 from pcsx.daemon.events import ChildExited, UnitChanged
 from pcsx.daemon.executor.known_roles import KnownRoles
 from pcsx.daemon.executor.port import (
-    AbandonOrders,
     AbortStart,
     AgentCallEnded,
     AllStopped,
@@ -74,7 +73,6 @@ from pcsx.daemon.executor.port import (
     ExecuteOrder,
     ExecutorEffect,
     ExecutorEvent,
-    InFlight,
     Notified,
     OperationReport,
     OrderRefused,
@@ -94,26 +92,6 @@ from pcsx.pe.probing.reprobe_scopes import PARTING, PURPOSE, SEARCH
 from pcsx.pe.transition import MOVES
 from pcsx.ring.port import Note, Priority
 from pcsx.values import Now, Tick, count_of, earlier, parse_bool
-
-__all__ = [
-    "AbandonOrders",
-    "AgentCallEnded",
-    "AllStopped",
-    "Cancelled",
-    "DropPendingOrders",
-    "ExecuteOrder",
-    "Executor",
-    "ExecutorEffect",
-    "ExecutorEvent",
-    "InFlight",
-    "Notified",
-    "OperationReport",
-    "OrderRefused",
-    "ProbedAgain",
-    "ResourceForgotten",
-    "Resume",
-    "StopAll",
-]
 
 READ_ONLY_TASKS: Final = frozenset(("monitor", "notify"))
 """Tasks that change nothing, so the recurring operations of the resource continue."""
@@ -331,16 +309,15 @@ class Executor:
             for operation in (*resource.queue, *([resource.running] if resource.running else ()))
         )
 
-    def in_flight(self, now: Now) -> tuple[InFlight, ...]:
-        """Return all running and waiting operations, by resource, each with its age."""
-        operations = []
-        for name, resource in sorted(self._resources.items()):
+    @property
+    def in_flight(self) -> list[ActionOrder]:
+        """The orders of all running and waiting operations."""
+        orders = []
+        for resource in self._resources.values():
             if resource.running:
-                operations.append(_as_in_flight(name, resource.running, now, waiting=False))
-            operations += [
-                _as_in_flight(name, operation, now, waiting=True) for operation in resource.queue
-            ]
-        return tuple(operations)
+                orders.append(resource.running.order)
+            orders += [operation.order for operation in resource.queue]
+        return orders
 
     @property
     def running(self) -> list[OrderId]:
@@ -383,8 +360,6 @@ class Executor:
             case UnitChanged(unit):
                 self._monitor_unit_now(unit, now)
                 effects = []
-            case AbandonOrders(why):
-                effects = self._abandon(why)
             case DropPendingOrders():
                 effects = self._drop_pending_orders()
             case StopAll():
@@ -1445,12 +1420,6 @@ def _is_urgent(operation: _Operation) -> bool:
     order = operation.order
     is_storage_start = order.agent in VOLUME_AGENTS and order.task in STARTS
     return is_storage_start or order.agent[2] in ADDRESS_AGENTS
-
-
-def _as_in_flight(name: str, operation: _Operation, now: Now, *, waiting: bool) -> InFlight:
-    since_ms = operation.queued_ms if waiting else operation.began_ms
-    order = operation.order
-    return InFlight(name, order.task, order.interval_ms, max(0, now.ms - since_ms), waiting)
 
 
 def _describe_kill(name: str, outcome: Outcome) -> Note:

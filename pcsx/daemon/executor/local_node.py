@@ -30,11 +30,14 @@ from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import ForgetStart, Kill, SaveAttributes, Spawn
 from pcsx.daemon.executor import reprobes
 from pcsx.daemon.executor.carryover import Carryover
-from pcsx.daemon.executor.executor import (
+from pcsx.daemon.executor.executor import Executor
+from pcsx.daemon.executor.failed_attempts import FailedAttempts
+from pcsx.daemon.executor.never_started import NeverStarted, mark_after_cleanup
+from pcsx.daemon.executor.operation_log import OperationLog
+from pcsx.daemon.executor.port import (
     AgentCallEnded,
     AllStopped,
     Cancelled,
-    Executor,
     ExecutorEvent,
     Notified,
     OperationReport,
@@ -42,9 +45,6 @@ from pcsx.daemon.executor.executor import (
     ProbedAgain,
     ResourceForgotten,
 )
-from pcsx.daemon.executor.failed_attempts import FailedAttempts
-from pcsx.daemon.executor.never_started import NeverStarted, mark_after_cleanup
-from pcsx.daemon.executor.operation_log import OperationLog
 from pcsx.daemon.executor.unprobed import deleted, probes, probes_of, unprobed, unprobed_record
 from pcsx.daemon.state.make_record import record_of
 from pcsx.daemon.state.messages import (

@@ -72,7 +72,7 @@ class OwnStops:
         since_ms = {name: self._overdue_since_ms.get(name, now.ms) for name in overdue}
         self._overdue_since_ms = since_ms
         self._attempts = {attempt for attempt in self._attempts if attempt[0] in overdue}
-        busy = {op.resource for op in self._local.executor.in_flight(now) if not op.interval_ms}
+        busy = {op.resource for op in self._local.executor.in_flight if not op.interval_ms}
         waiting = [name for name in overdue if name in busy or (name, "stop") not in self._attempts]
         pause_ms = NEXT_STOP_MS if waiting else CHECK_MS
         self.deadline_ms = now.ms + pause_ms if self._deadlines else None

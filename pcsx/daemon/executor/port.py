@@ -24,16 +24,6 @@ class ExecuteOrder:
 
 
 @dataclass(frozen=True, slots=True)
-class AbandonOrders:
-    """Refuse all waiting orders, and kill running operations except stops and demotes.
-
-    *why* is the reason given in the answers.
-    """
-
-    why: str
-
-
-@dataclass(frozen=True, slots=True)
 class DropPendingOrders:
     """The membership has changed, so the DC will reissue the orders that have not begun.
 
@@ -89,7 +79,6 @@ class Resume:
 
 ExecutorEvent = (
     ExecuteOrder
-    | AbandonOrders
     | DropPendingOrders
     | StopAll
     | EndRole
@@ -183,14 +172,3 @@ ExecutorEffect = (
 
 
 # --- for status ----------------------------------------------------------------------------------
-
-
-@dataclass(frozen=True, slots=True)
-class InFlight:
-    """A running or waiting operation, for the cluster's status."""
-
-    resource: str
-    task: str
-    interval_ms: int
-    age_ms: int
-    waiting: bool

@@ -22,7 +22,6 @@ from pcsx.agents.invoke import Host
 from pcsx.agents.types import Exit, Invocation
 from pcsx.cib.nodes.fence_reach import configured_host_check, is_configured_for
 from pcsx.cib.nodes.fencing import Device
-from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import Spawn
 from pcsx.daemon.fencing.device_agents import DeviceAgents, Metadata
 from pcsx.daemon.fencing.device_params import names_in, plug_of
@@ -34,18 +33,6 @@ FAILURE_CACHE_MS: Final = 1000
 """How long a failed query is cached before the device is queried again, in ms."""
 MIN_CALL_MS: Final = 1000
 """An agent is not called again if less time than this is left, in ms."""
-
-
-@dataclass(frozen=True, slots=True)
-class FencingAbility:
-    """Whether this node can fence a target. *can* is None until the devices in *needs* are queried.
-
-    *devices* can fence it, *needs* may be able to. Both are in the order in which they are tried.
-    """
-
-    can: bool | None
-    devices: tuple[str, ...]
-    needs: tuple[str, ...]
 
 
 class StatusCall(NamedTuple):
@@ -210,21 +197,6 @@ class KnownDevices(DeviceAgents):
 
     def _switches_power(self, id: str) -> bool:
         return self.metadata_of(id) is not None and not (self.cuts_storage(id) or self._is_sbd(id))
-
-    def can_fence(self, target: str, now: Now) -> FencingAbility:
-        """Return whether this node can fence *target*, as far as its devices have answered."""
-        reach = {
-            device.id: self.current_reach(device, target, now) for device in self._order(target)
-        }
-        confirmed = tuple(id for id in reach if reach[id])
-        unknown = tuple(id for id in reach if reach[id] is None)
-        levels = self.devices.levels_for(target) or tuple((id,) for id in reach)
-
-        if any(set(level) <= set(confirmed) for level in levels):
-            return FencingAbility(True, confirmed, unknown)
-        if any(set(level) <= {*confirmed, *unknown} for level in levels):
-            return FencingAbility(None, confirmed, unknown)
-        return FencingAbility(False, confirmed, unknown)
 
     # --- queries ---
 

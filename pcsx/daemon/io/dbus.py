@@ -33,7 +33,6 @@ _MANAGER_GONE: Final = frozenset(
 """The errors with which the system bus answers in place of systemd while that is re-executed."""
 
 CALL = 1
-RETURN = 2
 ERROR = 3
 SIGNAL = 4
 _PATH = 1
@@ -124,10 +123,6 @@ class _Reader:
 
     def skip_to(self, multiple: int) -> None:
         self._offset += -self._offset % multiple
-
-    @property
-    def at(self) -> int:
-        return self._offset
 
     def get(self, signature: str) -> Any:
         """Decode one value of the type in *signature*."""

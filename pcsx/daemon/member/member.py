@@ -34,9 +34,9 @@ from pcsx.daemon.effects import (
     Spawn,
     WriteDecision,
 )
-from pcsx.daemon.executor import executor
 from pcsx.daemon.executor.local_node import LocalEffect
 from pcsx.daemon.executor.local_node import MulticastStatus as LocalTell
+from pcsx.daemon.executor.port import AllStopped, DropPendingOrders, ExecutorEvent
 from pcsx.daemon.executor.throttle import jobs_at_once
 from pcsx.daemon.keys.node_key import Rekeying
 from pcsx.daemon.member.components import MemberComponents
@@ -451,7 +451,7 @@ class Member(MemberComponents):
         separated = {*old_members, *regular.view.nodes} - {*self._transitional_members, self.me}
         if old_members and separated:
             effects += self.forwards.fail_lost_requests(now, separated)
-        effects += self.run(executor.DropPendingOrders(), now)
+        effects += self.run(DropPendingOrders(), now)
         effects += self.state_repair.report_log(now)
 
         self.state_writer.disconnect_remotes({departed.node for departed in regular.left})
@@ -645,7 +645,7 @@ class Member(MemberComponents):
 
     # --- this node's resources --------------------------------------------------------------------
 
-    def run(self, event: executor.ExecutorEvent, now: Now) -> list[Effect]:
+    def run(self, event: ExecutorEvent, now: Now) -> list[Effect]:
         """Pass *event* to the executor."""
         return self.apply_local_effects(self.local.step(event, now), now)
 
@@ -659,7 +659,7 @@ class Member(MemberComponents):
                     effects += [effect] if connected is None else connected
                 case LocalTell(message):
                     effects += self.multicast(message, now)
-                case executor.AllStopped(failed):
+                case AllStopped(failed):
                     effects += self.shutdown.all_stopped(failed, now)
                 case _:
                     effects.append(effect)

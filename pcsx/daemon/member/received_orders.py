@@ -12,8 +12,8 @@ from collections.abc import Mapping
 from pcsx.cib.changes.running_state import TransientKind, kind_of
 from pcsx.cib.resources.left_alone import nodes_left_alone
 from pcsx.daemon.effects import Effect
-from pcsx.daemon.executor import executor
 from pcsx.daemon.executor.local_node import LocalNode
+from pcsx.daemon.executor.port import ExecuteOrder
 from pcsx.daemon.member.state_writer import StateWriter
 from pcsx.daemon.ports import controller as dc
 from pcsx.daemon.ports.member import MemberPort
@@ -165,7 +165,7 @@ class ReceivedOrders(MemberPart):
                 declined = messages.Declined(order.term, order.transition, order.action, "STALE")
                 effects += self._member_port.multicast(declined, now)
             else:
-                effects += self._member_port.run(executor.ExecuteOrder(order), now)
+                effects += self._member_port.run(ExecuteOrder(order), now)
         return effects
 
     def _on_owed_notification(

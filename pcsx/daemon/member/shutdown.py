@@ -27,9 +27,9 @@ from pcsx.cib.resources.health_checks import CHECKER
 from pcsx.cib.resources.left_alone import instances_of, left_alone, nodes_left_alone
 from pcsx.cib.resources.stop_time import StopRules, needed_by, stop_rules_of, with_removed
 from pcsx.daemon.effects import Effect, LeftRing, ResetMachine
-from pcsx.daemon.executor import executor
 from pcsx.daemon.executor.local_node import LocalNode
 from pcsx.daemon.executor.parting_probes import REPORT_MS, PartingProbes
+from pcsx.daemon.executor.port import Resume, StopAll
 from pcsx.daemon.fencing.fencer import Fencer
 from pcsx.daemon.fencing.watchdog_lease import LeaseState
 from pcsx.daemon.member.state_writer import StateWriter
@@ -125,7 +125,6 @@ class Shutdown(MemberPart):
     def message_handlers(self) -> Mapping[type, MessageHandler]:
         """Return the handlers of orders to leave."""
         return {
-            messages.StopRequested: self._on_stop_requested,
             messages.NodeReleased: self._on_released,
         }
 
@@ -212,11 +211,6 @@ class Shutdown(MemberPart):
     def _escalation_ms(self) -> int:
         return self._cluster_state.options.shutdown_escalation_ms
 
-    def _on_stop_requested(
-        self, _sender: int, request: messages.StopRequested, now: Now
-    ) -> list[Effect]:
-        return self.begin(now) if request.node == self._cluster_state.me else []
-
     def _on_released(self, _sender: int, consent: messages.NodeReleased, now: Now) -> list[Effect]:
         """Leave with the DC's consent. Ignore a late consent that was meant for an earlier boot."""
         if consent.node == self._cluster_state.me and self.is_shutting_down:
@@ -241,7 +235,7 @@ class Shutdown(MemberPart):
         state = self._cluster_state
         has_just_started = now.ms < self.began_ms + PROBE_WAIT_MS
         lacks_probes = has_just_started and self._local.lacks_probes(state.ledger.replica.cib)
-        if self._is_changing_resources(now) and self.is_maintenance:
+        if self._is_changing_resources() and self.is_maintenance:
             self._reported_ms = now.ms + CHECK_MS + REPORT_MS
         if lacks_probes or self._is_receiving_guest or now.ms < self._reported_ms:
             self._probe_check_ms = now.ms + CHECK_MS
@@ -276,8 +270,8 @@ class Shutdown(MemberPart):
     def _leaves_resources_running(self) -> bool:
         return not self._spared_resources(()).isdisjoint(self._local.history.left_running)
 
-    def _is_changing_resources(self, now: Now) -> bool:
-        return any(operation.task != "monitor" for operation in self._local.executor.in_flight(now))
+    def _is_changing_resources(self) -> bool:
+        return any(operation.task != "monitor" for operation in self._local.executor.in_flight)
 
     @property
     def _is_receiving_guest(self) -> bool:
@@ -307,7 +301,7 @@ class Shutdown(MemberPart):
         self._stopping = True
         limits = self._stop_rules(self._cluster_state.ledger.replica.cib).limits
         unprobed = self._missing_probes
-        stop = executor.StopAll(
+        stop = StopAll(
             why, limits=limits, unprobed=unprobed, spared=self._spared_resources(unprobed)
         )
         return self._member_port.run(stop, now)
@@ -456,7 +450,7 @@ class Shutdown(MemberPart):
         """Stop the resources that need quorum, in the configured order and time limits."""
         rules = self.rules
         unprobed = self._missing_probes
-        stop = executor.StopAll(
+        stop = StopAll(
             why,
             limits=rules.limits,
             before=rules.before,
@@ -505,7 +499,7 @@ class Shutdown(MemberPart):
         now: Now,
     ) -> list[Effect]:
         rules = self._stop_rules(self._cluster_state.ledger.replica.cib)
-        stop = executor.StopAll(
+        stop = StopAll(
             why,
             limits=rules.limits,
             before=rules.before,
@@ -539,7 +533,7 @@ class Shutdown(MemberPart):
         self._kept_running = frozenset()
         if self._stopping:
             return []
-        effects = self._member_port.run(executor.Resume(), now)
+        effects = self._member_port.run(Resume(), now)
 
         # Have the resources that were not stopped probed again. `StopAll` has cancelled their
         # monitors, which the DC orders again only after a probe.

@@ -145,9 +145,7 @@ class RunProgress:
 
 @dataclass(frozen=True, slots=True)
 class ControllerIdle:
-    """Nothing is left to do. *blocked*: the resources that cannot run, each with its reason."""
-
-    blocked: tuple[tuple[str, str], ...]
+    """Nothing is left to do."""
 
 
 ControllerEffect = (

@@ -12,8 +12,8 @@ from typing import Final
 
 from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import Effect
-from pcsx.daemon.executor import executor
 from pcsx.daemon.executor.local_node import LocalEffect
+from pcsx.daemon.executor.port import ExecutorEvent
 from pcsx.daemon.ports import controller as dc
 from pcsx.daemon.state import messages
 from pcsx.errors import Failed, NoQuorum, PcsxError
@@ -49,7 +49,7 @@ class MemberPort:
     """Passes an event to the ring."""
     multicast: Callable[[messages.ViewMessage, Now], list[Effect]]
     """Sends a message to all members, this one included, in total order."""
-    run: Callable[[executor.ExecutorEvent, Now], list[Effect]]
+    run: Callable[[ExecutorEvent, Now], list[Effect]]
     """Passes an event to the executor."""
     apply_local_effects: Callable[[list[LocalEffect], Now], list[Effect]]
     """Applies the effects that this node's local resources have produced."""

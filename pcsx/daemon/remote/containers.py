@@ -24,14 +24,9 @@ from pcsx.agents.types import Exit, Invocation
 from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import ForgetStart, Kill, LeaveContainer, ServeContainer, Spawn
 from pcsx.daemon.events import ChildExited, Stored
-from pcsx.daemon.executor.executor import (
-    AllStopped,
-    DropPendingOrders,
-    ExecuteOrder,
-    Executor,
-    ExecutorEvent,
-)
+from pcsx.daemon.executor.executor import Executor
 from pcsx.daemon.executor.local_node import LocalEffect, LocalNode, MulticastStatus
+from pcsx.daemon.executor.port import AllStopped, DropPendingOrders, ExecuteOrder, ExecutorEvent
 from pcsx.daemon.remote import inside
 from pcsx.daemon.remote.port import (
     ConnectionEffect,

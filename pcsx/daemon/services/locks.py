@@ -19,7 +19,7 @@ from pcsx.daemon.effects import Effect
 from pcsx.daemon.rights import OPEN, WRITE
 from pcsx.daemon.services.interface import Service, ServiceContext, ServiceReplyCallback
 from pcsx.errors import Failed, NoQuorum, PcsxError
-from pcsx.protocol import LockAcquire, LockList, LockRelease, Request
+from pcsx.protocol import LockAcquire, LockList, Request
 from pcsx.replies import LockSummary, QuorumProgress
 from pcsx.ring.services import locks
 from pcsx.ring.services.locks import Locks
@@ -42,7 +42,7 @@ class LockService(Service):
     """Serves locks."""
 
     MESSAGES = {6: Asked, 7: Granted, 8: Freed, 9: HolderEnded}  # by wire id
-    REQUESTS = {LockAcquire: WRITE, LockRelease: WRITE, LockList: OPEN}
+    REQUESTS = {LockAcquire: WRITE, LockList: OPEN}
 
     def __init__(self, context: ServiceContext) -> None:
         """Begin without locks."""
@@ -82,8 +82,6 @@ class LockService(Service):
         match request:
             case LockAcquire(name):
                 return self._acquire(client, name, answer)
-            case LockRelease(name):
-                return [*self._release(client, name), *answer({}, True)]
         return answer({"locks": self._list()}, True)
 
     def view_changed(self, nodes: Collection[int]) -> list[Effect]:
@@ -166,14 +164,6 @@ class LockService(Service):
         self._context.check_capacity()
         self._answers.setdefault(client, {})[name] = answer
         return self._context.multicast(Asked(name, client), False)
-
-    def _release(self, client: Process, name: str) -> list[Effect]:
-        """Release the lock *name*, or stop waiting for it."""
-        answer = self._answers.get(client, {}).pop(name, None)
-        if answer is None:
-            raise Failed(f"this connection has not requested the lock {name}")
-        freed = self._context.multicast(Freed(name, client), False)
-        return [*freed, *answer({"released": name}, True)]
 
     def _list(self) -> list[LockSummary]:
         describe_process = self._context.describe_process

@@ -235,13 +235,6 @@ class UnblockQuorum:
 
 
 @dataclass(frozen=True, slots=True)
-class StopRequested:
-    """An administrator asks *node* to stop and leave the ring (`cluster stop NODE`)."""
-
-    node: int
-
-
-@dataclass(frozen=True, slots=True)
 class Forward:
     """A request of the sender's client to the leader: JSON, with the sender's *ticket*."""
 
@@ -409,7 +402,6 @@ ViewMessage = (
     | FenceOrder
     | FenceResult
     | NodeReleased
-    | StopRequested
     | UnblockQuorum
     | Forward
     | ForwardReply
@@ -441,7 +433,6 @@ _CODEC: Final[Codec[ViewMessage]] = Codec(
         8: FenceOrder,
         9: FenceResult,
         10: NodeReleased,
-        11: StopRequested,
         12: Forward,
         13: ForwardReply,
         14: Acknowledged,
@@ -452,17 +443,13 @@ _CODEC: Final[Codec[ViewMessage]] = Codec(
         30: KeyHeld,
         31: KeyOffer,
         32: KeyChangeRequest,
-        # Sent from feature level 2 on (`ring/feature_levels.py`):
         40: ForwardedReports,
         41: RemoteGone,
         42: RemoteBack,
         43: Relayed,
-        # Sent if all members support that level:
         44: ShortStatus,
-        # Sent from feature level 3 on:
         50: OwedNotification,
         60: HistoryShared,
-        # Sent from feature level 4 on:
         61: DeliveryOrder,
         62: DeliveryResult,
     },

@@ -9,12 +9,12 @@ from __future__ import annotations
 from enum import Enum
 from typing import Final
 
-from pcsx.cib.objects import HistoryOperation, ResourceOperations
+from pcsx.cib.objects.status import HistoryOperation, ResourceOperations
 from pcsx.cib.resources.agents import is_successor
 from pcsx.cib.security.access import HIDDEN_DIGEST
-from pcsx.pe.actions.base import matching_actions
+from pcsx.pe.actions.base import key_of, matching_actions
 from pcsx.pe.actions.cleanup import clear_failures, delete_history
-from pcsx.pe.actions.make import ensure_action, key_of
+from pcsx.pe.actions.make import ensure_action
 from pcsx.pe.actions.parameters import public_parameters
 from pcsx.pe.actions.recurring import cancel
 from pcsx.pe.actions.unfencing import require_unfencing
@@ -213,7 +213,7 @@ def _check_history(
         delete_history(work, rsc, node)  # the probe that follows finds the running service
         return
     if rsc.agent != recorded:
-        _switch_agent(work, rsc, node, recorded, active=active)
+        _switch_agent(work, rsc, node, active=active)
         delete_history(work, rsc, node)
 
     if not active:
@@ -252,10 +252,8 @@ def _is_stopped(ordered: list[HistoryOperation], entries: list[HistoryOperation]
     return entries[0].task not in _COMPARED_TASKS | {"demote"}
 
 
-def _switch_agent(
-    work: WorkingSet, rsc: Primitive, node: Node, recorded: tuple[str, str, str], *, active: bool
-) -> None:
-    """Prepare the change from the *recorded* agent to another. An active resource stops first."""
+def _switch_agent(work: WorkingSet, rsc: Primitive, node: Node, *, active: bool) -> None:
+    """Prepare the change to another agent. An active resource stops first."""
     if rsc.is_fence_device:
         require_unfencing(work, node, "Device definition changed")
     if active:

@@ -8,13 +8,11 @@ from __future__ import annotations
 from typing import Final
 
 from pcsx.cib.properties.cluster_options import QuorumPolicy
-from pcsx.pe.actions.base import key_of, matching_actions, new_action, new_link
+from pcsx.pe.actions.base import matching_actions, new_action
 from pcsx.pe.actions.fencing import can_fence, request
 from pcsx.pe.flags import ON_DC, OPTIONAL, PSEUDO, RUNNABLE
 from pcsx.pe.model import Action, Node, Requires, Resource, Role, WorkingSet
 from pcsx.pe.reasons import QuorumBlock
-
-__all__ = ["ensure_action", "key_of", "new_link", "update_runnable"]
 
 _TASKS_WITH_REQUIREMENTS: Final = frozenset(("start", "promote"))
 

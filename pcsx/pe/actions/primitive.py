@@ -272,15 +272,3 @@ _STEPS: Final[dict[tuple[Role, Role], Callable[[_Plan, bool], None]]] = {
     (Role.UNPROMOTED, Role.PROMOTED): _promote,
     (Role.PROMOTED, Role.UNPROMOTED): _demote,
 }
-
-
-def unassign(rsc: Primitive) -> None:
-    """Update the planned actions of *rsc* after it turned out that it will not run anywhere."""
-    rsc.next_role = Role.STOPPED
-    for action in rsc.actions:
-        if action.task == "stop":
-            action.flags &= ~OPTIONAL
-        elif action.task == "start" or (
-            action.interval_ms and action.meta.get("op_target_rc") != "7"  # "not running"
-        ):
-            action.flags &= ~RUNNABLE

@@ -87,7 +87,7 @@ def nodes_written_by_pcsx(work: WorkingSet) -> set[str | None]:
     return {
         state.uname
         for state in work.cib.states
-        if dict(state.extra.attributes).get("crm-debug-origin") == "pcsx"
+        if dict(state.extra).get("crm-debug-origin") == "pcsx"
     }
 
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections import Counter
 from typing import Final
 
-from pcsx.cib.objects import Operation
+from pcsx.cib.objects.resources import Operation
 from pcsx.common.lean import dataclass
 from pcsx.pe.actions.base import actions_on_node, key_of, new_link
 from pcsx.pe.actions.make import ensure_action

@@ -9,7 +9,7 @@ from __future__ import annotations
 from pcsx.pe.actions.base import new_link
 from pcsx.pe.actions.fencing import fence_action
 from pcsx.pe.actions.parameters import device_digests
-from pcsx.pe.flags import OPTIONAL, ORDERED
+from pcsx.pe.flags import OPTIONAL
 from pcsx.pe.model import Action, Node, Primitive, Requires, Resource, WorkingSet
 
 
@@ -29,16 +29,12 @@ def unfence_action(work: WorkingSet, node: Node, *, reason: str | None = None) -
     return action
 
 
-def require_unfencing(
-    work: WorkingSet, node: Node, reason: str, *, dependency: Action | None = None
-) -> None:
+def require_unfencing(work: WorkingSet, node: Node, reason: str) -> None:
     """Require the unfencing of *node*, unless the node is offline, unclean or shutting down."""
     if not (work.unfencing_in_use and node.online and not node.unclean and not node.shutting_down):
         return
     unfence_action(work, node, reason=reason)
-    unfence = fence_action(work, node, "on", required=True, reason=reason)
-    if dependency is not None:
-        new_link(unfence, dependency, ORDERED)
+    fence_action(work, node, "on", required=True, reason=reason)
 
 
 def order_after_unfencing(

@@ -15,8 +15,9 @@ from pcsx.pe.model import (
     ResourceKind,
     WorkingSet,
 )
-from pcsx.pe.scores import INFINITY, NEVER, score_lines
+from pcsx.pe.scores import NEVER, score_lines
 from pcsx.pe.sorting import merge_sorted
+from pcsx.values import INFINITY
 
 
 @assigns(ResourceKind.BUNDLE)

@@ -28,7 +28,8 @@ from pcsx.pe.model import (
     WorkingSet,
 )
 from pcsx.pe.reasons import Why
-from pcsx.pe.scores import INFINITY, NEVER, add_scores, has_usable, score_text
+from pcsx.pe.scores import NEVER, has_usable
+from pcsx.values import INFINITY, add_scores, score_text
 
 
 class _Affects(Enum):

@@ -20,7 +20,8 @@ from pcsx.pe.assign.promotable import promotion_score, single_node
 from pcsx.pe.explain.notes import note
 from pcsx.pe.model import Clone, Node, Primitive, Resource, Role, ScoreTable, WorkingSet
 from pcsx.pe.reasons import Why
-from pcsx.pe.scores import INFINITY, NEVER
+from pcsx.pe.scores import NEVER
+from pcsx.values import INFINITY
 
 
 def avoid_failing_node(work: WorkingSet, rsc: Primitive, best: Node) -> Node:

@@ -34,8 +34,9 @@ from pcsx.pe.read.failed_migrations import fail_count_attribute
 from pcsx.pe.read.failures import fail_count
 from pcsx.pe.reasons import Why
 from pcsx.pe.recovery.fence_limits import ban_kept_off
-from pcsx.pe.scores import INFINITY, NEVER, add_node_score, add_to, ban
+from pcsx.pe.scores import NEVER, add_node_score, add_to, ban
 from pcsx.pe.transition import MOVES
+from pcsx.values import INFINITY
 
 _FAIL_COUNT_PREFIX: Final = "fail-count-"
 

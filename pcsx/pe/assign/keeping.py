@@ -13,7 +13,8 @@ from pcsx.pe.constraints.dependencies import Relation, transitive_dependencies
 from pcsx.pe.explain.notes import note
 from pcsx.pe.model import SINGLE_KINDS, Node, Primitive, Resource, ResourceKind, Role, WorkingSet
 from pcsx.pe.reasons import Why
-from pcsx.pe.scores import INFINITY, NEVER, ban
+from pcsx.pe.scores import NEVER, ban
+from pcsx.values import INFINITY
 
 
 def keep_on(work: WorkingSet, rsc: Primitive, node: Node, needs: Relation) -> bool:

@@ -11,7 +11,7 @@ from pcsx.pe.assign.nodes import is_usable
 from pcsx.pe.explain.notes import note
 from pcsx.pe.model import Node, Primitive, WorkingSet
 from pcsx.pe.reasons import Why
-from pcsx.pe.scores import add_scores
+from pcsx.values import add_scores
 
 
 def return_to_last_node(work: WorkingSet, rsc: Primitive, best: Node) -> Node:

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from pcsx.cib.objects import LocationConstraint
+from pcsx.cib.objects.constraints import LocationConstraint
 from pcsx.cib.resources.health_checks import CHECKER_CLONE, FAILS, HOLDS
 from pcsx.cib.state.status import UNREACHABLE, WILL_FAIL
 from pcsx.pe.assign.initial_scores import apply_location
@@ -32,8 +32,8 @@ from pcsx.pe.model import (
 )
 from pcsx.pe.read.meta import role_of
 from pcsx.pe.reasons import Why
-from pcsx.pe.scores import INFINITY, NEVER, add_node_score, add_scores
-from pcsx.values import score_of
+from pcsx.pe.scores import NEVER, add_node_score
+from pcsx.values import INFINITY, add_scores, score_of
 
 _STAY: Final = INFINITY // 2
 """The score that keeps a resource in place while no node is better. A move overrides it."""

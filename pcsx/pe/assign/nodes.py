@@ -150,7 +150,8 @@ def assign_to_node(
     rsc.is_assigned = True
     if node is None:
         if not reversible:
-            _leave_unassigned(work, rsc)
+            note(work, Why.NO_NODE, rsc, None)
+            unassign(rsc)
         return False
 
     rsc.assigned = node
@@ -170,10 +171,9 @@ def _can_take(rsc: Primitive, node: Node) -> bool:
     return score >= 0 and (node.available or node.is_guest)
 
 
-def _leave_unassigned(work: WorkingSet, rsc: Primitive) -> None:
-    """Update the planned role and actions of *rsc*, which has no node."""
+def unassign(rsc: Primitive) -> None:
+    """Update the planned actions of *rsc* after it turned out that it will not run anywhere."""
     rsc.next_role = Role.STOPPED
-    note(work, Why.NO_NODE, rsc, None)
     for action in rsc.actions:
         if action.task == "stop":
             action.flags &= ~OPTIONAL

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 
 from pcsx.pe.model import Clone, Node, Resource, ResourceGroup, Role
-from pcsx.pe.scores import INFINITY
+from pcsx.values import INFINITY
 
 Need = tuple[Resource, bool]
 """A resource that needs a node, and whether this applies only to its promoted instance."""

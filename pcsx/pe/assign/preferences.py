@@ -25,15 +25,8 @@ from pcsx.pe.model import (
     WorkingSet,
 )
 from pcsx.pe.reasons import Why
-from pcsx.pe.scores import (
-    NEVER,
-    UNUSABLE,
-    add_scores,
-    add_to,
-    factor_of,
-    has_usable,
-    multiply,
-)
+from pcsx.pe.scores import NEVER, UNUSABLE, add_to, factor_of, has_usable, multiply
+from pcsx.values import add_scores
 
 NONNEGATIVE: Final = 1
 """Never make a node unusable because of the source."""

@@ -25,7 +25,8 @@ from pcsx.pe.model import (
     WorkingSet,
 )
 from pcsx.pe.reasons import Why
-from pcsx.pe.scores import INFINITY, ban_everywhere, score_lines
+from pcsx.pe.scores import ban_everywhere, score_lines
+from pcsx.values import INFINITY
 
 
 @assigns(ResourceKind.PRIMITIVE)

@@ -16,9 +16,9 @@ from pcsx.pe.assign.preferences import NESTED, NONNEGATIVE, merge_colocated_scor
 from pcsx.pe.explain.notes import note
 from pcsx.pe.model import Clone, Location, Node, Resource, Role, WorkingSet
 from pcsx.pe.reasons import Why
-from pcsx.pe.scores import INFINITY, NEVER, add_scores, ban_everywhere, factor_of, score_text
+from pcsx.pe.scores import NEVER, ban_everywhere, factor_of
 from pcsx.pe.sorting import merge_sorted
-from pcsx.values import score_of
+from pcsx.values import INFINITY, add_scores, score_of, score_text
 
 
 def add_promotion_scores(work: WorkingSet, clone: Clone) -> None:

@@ -10,7 +10,8 @@ from pcsx.pe.explain.notes import note
 from pcsx.pe.health.replicas import instance_state, progress_of
 from pcsx.pe.model import Clone, Node, Resource, Role, WorkingSet
 from pcsx.pe.reasons import Why
-from pcsx.pe.scores import INFINITY, NEVER
+from pcsx.pe.scores import NEVER
+from pcsx.values import INFINITY
 
 
 def promote_best_copy(work: WorkingSet, clone: Clone) -> None:

@@ -6,7 +6,7 @@ from dataclasses import field
 from itertools import pairwise, takewhile
 from typing import Final
 
-from pcsx.cib import objects
+from pcsx.cib.objects.constraints import ColocationConstraint
 from pcsx.common.lean import dataclass
 from pcsx.pe.assign.colocated import link
 from pcsx.pe.constraints.names import resolve_each_name, resolve_name, resolved_sets
@@ -23,8 +23,8 @@ from pcsx.pe.model import (
     WorkingSet,
 )
 from pcsx.pe.read.meta import role_of
-from pcsx.pe.scores import INFINITY, NEVER
-from pcsx.values import parse_bool, score_of
+from pcsx.pe.scores import NEVER
+from pcsx.values import INFINITY, parse_bool, score_of
 
 CONNECTION_SCORE: Final = 10_000
 """Score of a bundle's connection for the node of its container.
@@ -61,7 +61,7 @@ class _ColocationSet:
         return [(name, rsc) for name, rsc in known if rsc is not None]
 
 
-def read(work: WorkingSet, constraint: objects.ColocationConstraint) -> None:
+def read(work: WorkingSet, constraint: ColocationConstraint) -> None:
     """Create the colocations that *constraint* defines."""
     score = score_of(constraint.score)
     if constraint.sets:
@@ -92,7 +92,7 @@ def read(work: WorkingSet, constraint: objects.ColocationConstraint) -> None:
 
 def _read_side(
     work: WorkingSet,
-    constraint: objects.ColocationConstraint,
+    constraint: ColocationConstraint,
     name: str | None,
     role_text: str | None,
 ) -> _ColocationSet | None:
@@ -113,9 +113,7 @@ def _read_side(
     return _ColocationSet(entries, role, sequential=False)
 
 
-def _role(
-    work: WorkingSet, constraint: objects.ColocationConstraint, text: str | None
-) -> Role | None:
+def _role(work: WorkingSet, constraint: ColocationConstraint, text: str | None) -> Role | None:
     """Return the role *text*: UNKNOWN means any role, None an invalid one."""
     if not text:
         return Role.UNKNOWN
@@ -127,7 +125,7 @@ def _role(
     return Role.UNKNOWN if role == Role.STARTED else role
 
 
-def _read_sets(work: WorkingSet, constraint: objects.ColocationConstraint, score: int) -> None:
+def _read_sets(work: WorkingSet, constraint: ColocationConstraint, score: int) -> None:
     previous: _ColocationSet | None = None
     for config in resolved_sets(work, constraint.sets):
         role = _role(work, constraint, config.role)
@@ -158,7 +156,7 @@ def _read_sets(work: WorkingSet, constraint: objects.ColocationConstraint, score
 
 def _colocate_within_set(
     work: WorkingSet,
-    constraint: objects.ColocationConstraint,
+    constraint: ColocationConstraint,
     resource_set: _ColocationSet,
     default: int,
 ) -> None:
@@ -204,7 +202,7 @@ def _colocate_within_set(
 
 def _colocate_sets(
     work: WorkingSet,
-    constraint: objects.ColocationConstraint,
+    constraint: ColocationConstraint,
     dependents: _ColocationSet,
     primaries: _ColocationSet,
     score: int,
@@ -224,7 +222,7 @@ def _colocate_sets(
 
 def _add_explicit(
     work: WorkingSet,
-    constraint: objects.ColocationConstraint,
+    constraint: ColocationConstraint,
     dependent: tuple[Resource, Role],
     primary: tuple[Resource, Role],
     score: int,

@@ -6,11 +6,10 @@ from collections.abc import Iterator
 
 from pcsx.cib.new_cluster import AUTO_INTERLEAVE
 from pcsx.pe.actions.base import newest_action
-from pcsx.pe.actions.primitive import unassign
 from pcsx.pe.actions.probes import assigned_node
 from pcsx.pe.actions.summary import BASE_TASK, instances_of, original_task
 from pcsx.pe.assign.colocated import replica_of
-from pcsx.pe.assign.nodes import rank_nodes
+from pcsx.pe.assign.nodes import rank_nodes, unassign
 from pcsx.pe.flags import FIRST_BLOCKS_THEN, FIRST_IMPLIES_THEN
 from pcsx.pe.model import (
     Action,

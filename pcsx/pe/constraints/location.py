@@ -7,8 +7,9 @@ from __future__ import annotations
 
 from typing import Final
 
-from pcsx.cib import objects
 from pcsx.cib.evaluate import RuleContext, passes, substituted
+from pcsx.cib.objects.constraints import LocationConstraint
+from pcsx.cib.objects.rules import Expression, Rule
 from pcsx.cib.resources.health_checks import PREFIX, RESULT_PREFIX
 from pcsx.pe.constraints.names import resolve_names, set_members
 from pcsx.pe.explain.notes import note
@@ -16,9 +17,9 @@ from pcsx.pe.model import Location, Node, Resource, ResourceDiscovery, Role, Sco
 from pcsx.pe.read.meta import role_of
 from pcsx.pe.read.parameters import params_of
 from pcsx.pe.reasons import Why
-from pcsx.pe.scores import NEVER, score_text
+from pcsx.pe.scores import NEVER
 from pcsx.text.patterns import BadPattern, compiled
-from pcsx.values import add_scores, score_of
+from pcsx.values import add_scores, score_of, score_text
 
 _DISCOVERY: Final = {
     "always": ResourceDiscovery.ALWAYS,
@@ -27,7 +28,7 @@ _DISCOVERY: Final = {
 }
 
 
-def read(work: WorkingSet, constraint: objects.LocationConstraint) -> None:
+def read(work: WorkingSet, constraint: LocationConstraint) -> None:
     """Create the locations that *constraint* defines."""
     if check_attribute(constraint):
         return  # `assign/network_checks.py` applies it after all other scores
@@ -40,15 +41,13 @@ def read(work: WorkingSet, constraint: objects.LocationConstraint) -> None:
         _add_location(work, constraint, rsc, role=resource_set.role, score=resource_set.score)
 
 
-def check_attribute(constraint: objects.LocationConstraint) -> str:
+def check_attribute(constraint: LocationConstraint) -> str:
     """If *constraint* belongs to a network check, return the check's node attribute; else ""."""
     if not (constraint.id or "").startswith(PREFIX) or not constraint.rules:
         return ""
     conditions = constraint.rules[0].conditions
     names = (
-        condition.attribute_ or ""
-        for condition in conditions
-        if isinstance(condition, objects.Expression)
+        condition.attribute_ or "" for condition in conditions if isinstance(condition, Expression)
     )
     return next((name for name in names if name.startswith(RESULT_PREFIX)), "")
 
@@ -71,7 +70,7 @@ def _matching_resources(work: WorkingSet, pattern: str) -> list[tuple[Resource, 
 
 def _add_location(
     work: WorkingSet,
-    constraint: objects.LocationConstraint,
+    constraint: LocationConstraint,
     rsc: Resource,
     *,
     role: str | None = None,
@@ -129,14 +128,14 @@ def _add_location(
             note(work, why, rsc, node, constraint_id, score_text(node_score))
 
 
-def _resolve_rule(work: WorkingSet, rule: objects.Rule) -> objects.Rule:
+def _resolve_rule(work: WorkingSet, rule: Rule) -> Rule:
     if rule.id_ref is None:
         return rule
-    return work.cib.find(objects.Rule, rule.id_ref) or rule
+    return work.cib.find(Rule, rule.id_ref) or rule
 
 
 def _scores_by_rule(
-    work: WorkingSet, rule: objects.Rule, rsc: Resource, matches: tuple[str, ...]
+    work: WorkingSet, rule: Rule, rsc: Resource, matches: tuple[str, ...]
 ) -> ScoreTable:
     """Return the scores of *rule* for the nodes where it is true."""
     scores: ScoreTable = {}
@@ -163,12 +162,12 @@ def _scores_by_rule(
     return scores
 
 
-def _uses_params(rule: objects.Rule) -> bool:
+def _uses_params(rule: Rule) -> bool:
     """Return whether *rule* compares node attributes with the resource's parameters."""
     for condition in rule.conditions:
-        if isinstance(condition, objects.Rule) and _uses_params(condition):
+        if isinstance(condition, Rule) and _uses_params(condition):
             return True
-        if isinstance(condition, objects.Expression):
+        if isinstance(condition, Expression):
             source = (condition.value_source or "").lower()
             if source == "param":
                 return True

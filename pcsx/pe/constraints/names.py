@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pcsx.cib.objects import ResourceSet
+from pcsx.cib.objects.constraints import ResourceSet
 from pcsx.pe.model import Resource, WorkingSet
 
 if TYPE_CHECKING:

@@ -7,7 +7,7 @@ from itertools import pairwise
 from typing import Final
 
 from pcsx.cib.evaluate import truth_of
-from pcsx.cib.objects import OrderConstraint, ResourceRef, ResourceSet
+from pcsx.cib.objects.constraints import OrderConstraint, ResourceRef, ResourceSet
 from pcsx.common.lean import dataclass
 from pcsx.pe.actions.base import node_pseudo_action
 from pcsx.pe.constraints.names import members, resolve_name

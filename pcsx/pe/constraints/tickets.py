@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from pcsx.cib import objects
+from pcsx.cib.objects.constraints import TicketConstraint
 from pcsx.pe.actions.fencing import request
 from pcsx.pe.constraints.names import resolve_names, set_members
 from pcsx.pe.explain.notes import note
@@ -12,7 +12,7 @@ from pcsx.pe.reasons import Why
 from pcsx.pe.scores import ban_everywhere
 
 
-def read(work: WorkingSet, constraint: objects.TicketConstraint) -> None:
+def read(work: WorkingSet, constraint: TicketConstraint) -> None:
     """Make the resources that *constraint* names depend on its ticket."""
     if not constraint.ticket:
         return
@@ -25,7 +25,7 @@ def read(work: WorkingSet, constraint: objects.TicketConstraint) -> None:
 
 def _add_ticket_dependency(
     work: WorkingSet,
-    constraint: objects.TicketConstraint,
+    constraint: TicketConstraint,
     rsc: Resource,
     ticket: Ticket,
     role_text: str | None,

@@ -32,8 +32,9 @@ from pcsx.pe.output.unobserved import unknown_on, unobserved_nodes
 from pcsx.pe.read.meta import has_own_meta
 from pcsx.pe.reasons import Reason, Why
 from pcsx.pe.recovery.fence_limits import describe_kept_out, describe_spared
-from pcsx.pe.scores import NEVER, score_text
+from pcsx.pe.scores import NEVER
 from pcsx.pe.transition import REPORTED
+from pcsx.values import score_text
 
 _GLOBAL_REASONS: Final = (
     Why.DISABLED,
@@ -889,15 +890,12 @@ def unavailable_reason(node: Node) -> str:
     return ""
 
 
-def as_lines(explanations: Iterable[Explanation], *, nodes: bool = True) -> list[str]:
+def as_lines(explanations: Iterable[Explanation]) -> list[str]:
     """Return *explanations* as lines of text."""
     lines: list[str] = []
     for explanation in explanations:
         lines += [explanation.head, *(f"  {text}" for text in explanation.texts)]
         width = max((len(per_node.node) for per_node in explanation.nodes), default=0)
-        if not nodes:
-            continue
-
         for per_node in explanation.nodes:
             reasons = "; ".join(per_node.texts)
             lines.append(f"  {per_node.node:{width}}  {per_node.verdict:5} {reasons}".rstrip())

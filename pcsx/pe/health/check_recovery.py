@@ -17,8 +17,9 @@ from pcsx.pe.read.attempts import has_own_threshold
 from pcsx.pe.read.failures import fail_count
 from pcsx.pe.read.working_set import working_set
 from pcsx.pe.schedule import decide
-from pcsx.pe.scores import INFINITY, NEVER
+from pcsx.pe.scores import NEVER
 from pcsx.pe.simulation.whatif import with_bans
+from pcsx.values import INFINITY
 
 RESTARTS_MAX: Final = 3
 """The maximum number of restarts without a passing check, if no `migration-threshold` is set."""

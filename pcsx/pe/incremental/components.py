@@ -16,7 +16,7 @@ from pcsx.pe.flags import IN_GRAPH
 from pcsx.pe.transitions.graph import enters
 
 if TYPE_CHECKING:
-    from pcsx.cib.objects import Constraint
+    from pcsx.cib.objects.constraints import Constraint
     from pcsx.pe.model import Action, Resource, WorkingSet
 
 Member = str

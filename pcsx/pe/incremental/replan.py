@@ -21,13 +21,10 @@ from typing import Any, Final
 
 from pcsx.cib.changes.patch import BOOKKEEPING
 from pcsx.cib.document import Cib
-from pcsx.cib.objects import (
-    Constraint,
-    Document,
-    NodeState,
-    ResourceOperations,
-    Template,
-)
+from pcsx.cib.objects.constraints import Constraint
+from pcsx.cib.objects.document import Document
+from pcsx.cib.objects.resources import Template
+from pcsx.cib.objects.status import NodeState, ResourceOperations
 from pcsx.cib.pacemaker.upgrade import upgraded
 from pcsx.cib.state.start_failures import START_FAILURES
 from pcsx.common.lean import dataclass

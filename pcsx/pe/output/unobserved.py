@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from pcsx.cib.evaluate import truth_of
-from pcsx.cib.objects import NodeState
+from pcsx.cib.objects.status import NodeState
 from pcsx.pe.actions.probes import may_be_active
 from pcsx.pe.model import Node, Primitive, WorkingSet
 from pcsx.pe.read.states import node_of_state

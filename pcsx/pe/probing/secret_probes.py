@@ -9,11 +9,12 @@ from __future__ import annotations
 
 from typing import Final
 
-from pcsx.cib import objects
+from pcsx.cib.objects.constraints import LocationConstraint
+from pcsx.cib.objects.rules import Expression, Rule
 from pcsx.cib.security.secrets import withheld
 from pcsx.pe.model import Location, Node, Primitive, Resource, Role, WorkingSet
 from pcsx.pe.read.parameters import params_of
-from pcsx.pe.scores import INFINITY
+from pcsx.values import INFINITY
 
 _FIXED_ATTRIBUTES: Final = ("#uname", "#id", "#kind")
 _STORED_ON_NODE: Final = "lrm://"
@@ -40,13 +41,13 @@ def _is_banned(work: WorkingSet, rsc: Primitive, node: Node) -> bool:
 
     # In an opt-in cluster, a resource runs only on the nodes that a constraint selects.
     if not locations and not work.options.symmetric:
-        constraints = (c for c in work.cib.constraints if isinstance(c, objects.LocationConstraint))
+        constraints = (c for c in work.cib.constraints if isinstance(c, LocationConstraint))
         return all(_is_fixed(rule) for constraint in constraints for rule in constraint.rules)
 
     return any(
         location.scores[node] <= -INFINITY
         and location.role in (Role.UNKNOWN, Role.STARTED)
-        and (not location.rule or _is_fixed(work.cib.find(objects.Rule, location.rule)))
+        and (not location.rule or _is_fixed(work.cib.find(Rule, location.rule)))
         for location in locations
     )
 
@@ -57,7 +58,7 @@ def _is_fixed(condition: object) -> bool:
     Other attributes may not be set yet, as after a migration from Pacemaker. The resource could
     then be running on the node, and would start a second time without the probe.
     """
-    if isinstance(condition, objects.Rule):
+    if isinstance(condition, Rule):
         is_plain = condition.id_ref is None and condition.score_attribute is None
         return is_plain and all(map(_is_fixed, condition.conditions))
-    return isinstance(condition, objects.Expression) and condition.attribute_ in _FIXED_ATTRIBUTES
+    return isinstance(condition, Expression) and condition.attribute_ in _FIXED_ATTRIBUTES

@@ -12,7 +12,8 @@ that fails, the node is fenced, or else the resource is held where it is.
 
 from __future__ import annotations
 
-from pcsx.cib.objects import LocationConstraint, ResourceOperations
+from pcsx.cib.objects.constraints import LocationConstraint
+from pcsx.cib.objects.status import ResourceOperations
 from pcsx.cib.properties.cluster_options import QuorumPolicy
 from pcsx.cib.state.status import NEVER_STARTED, PROBE_FAILED
 from pcsx.pe.actions import fencing

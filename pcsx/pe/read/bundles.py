@@ -11,8 +11,19 @@ import re
 from collections.abc import Callable
 from typing import Final
 
-from pcsx.cib import objects
 from pcsx.cib.evaluate import truth_of
+from pcsx.cib.objects.nvpairs import InstanceAttributes, MetaAttributes
+from pcsx.cib.objects.resources import (
+    BundleDefinition,
+    CloneDefinition,
+    ContainerImage,
+    Network,
+    Operation,
+    Operations,
+    PrimitiveDefinition,
+    ResourceDefinition,
+    StorageMapping,
+)
 from pcsx.common.lean import dataclass
 from pcsx.pe.model import (
     Bundle,
@@ -33,7 +44,7 @@ from pcsx.values import INFINITY
 _CONTROL_PORT: Final = "3121"
 _INNER_SCORE: Final = 500
 
-Unpack = Callable[[WorkingSet, objects.ResourceDefinition, Bundle], Resource | None]
+Unpack = Callable[[WorkingSet, ResourceDefinition, Bundle], Resource | None]
 """Creates a part of a bundle from its definition; returns None if that is invalid."""
 
 
@@ -42,9 +53,9 @@ class _BundleSpec:
     """The data that all replicas of a bundle share."""
 
     bundle: Bundle
-    config: objects.BundleDefinition
-    engine: objects.ContainerImage
-    network: objects.Network
+    config: BundleDefinition
+    engine: ContainerImage
+    network: Network
     addresses: list[str | None]
     has_service: bool
     control_port: str
@@ -66,7 +77,7 @@ class _BundleSpec:
 def unpack_bundle(work: WorkingSet, bundle: Bundle, unpack: Unpack) -> bool:
     """Create everything in *bundle*. Return whether the bundle is valid."""
     config = bundle.config
-    assert isinstance(config, objects.BundleDefinition)
+    assert isinstance(config, BundleDefinition)
     engine = config.docker or config.podman
     if engine is None:
         return False
@@ -89,7 +100,7 @@ def unpack_bundle(work: WorkingSet, bundle: Bundle, unpack: Unpack) -> bool:
     bundle.image = engine.image or ""
     bundle.interleave = truth_of(bundle.meta.get("interleave"))
 
-    network = config.network or objects.Network()
+    network = config.network or Network()
     has_service = config.primitive is not None
     if has_service and not (network.ip_range_start or network.control_port):
         return False
@@ -123,7 +134,7 @@ def unpack_bundle(work: WorkingSet, bundle: Bundle, unpack: Unpack) -> bool:
 
 def _inner_clone(work: WorkingSet, bundle: Bundle, replicas: int, unpack: Unpack) -> Clone | None:
     config = bundle.config
-    assert isinstance(config, objects.BundleDefinition) and config.primitive is not None
+    assert isinstance(config, BundleDefinition) and config.primitive is not None
     promotable = bundle.promoted_max > 0
 
     meta = {
@@ -137,9 +148,9 @@ def _inner_clone(work: WorkingSet, bundle: Bundle, replicas: int, unpack: Unpack
 
     clone = unpack(
         work,
-        objects.CloneDefinition(
+        CloneDefinition(
             id=f"{bundle.id}-{'master' if promotable else 'clone'}",
-            meta=(objects.MetaAttributes(pairs=pairs(meta)),),
+            meta=(MetaAttributes(pairs=pairs(meta)),),
             contents=(config.primitive,),
         ),
         bundle,
@@ -186,17 +197,17 @@ def _create_part(
     agent: tuple[str, str, str],
     params: dict[str, str | None],
 ) -> Primitive | None:
-    monitor = objects.Operation(id=f"{rsc_id}-monitor-interval-60s", name="monitor", interval="60s")
+    monitor = Operation(id=f"{rsc_id}-monitor-interval-60s", name="monitor", interval="60s")
     primitive = spec.unpack(
         work,
-        objects.PrimitiveDefinition(
+        PrimitiveDefinition(
             id=rsc_id,
             class_=agent[0],
             provider=agent[1],
             type=agent[2],
-            meta=(objects.MetaAttributes(pairs=pairs({"internal_rsc": "true"})),),
-            params=(objects.InstanceAttributes(pairs=pairs(params)),),
-            operations=objects.Operations(ops=(monitor,)),
+            meta=(MetaAttributes(pairs=pairs({"internal_rsc": "true"})),),
+            params=(InstanceAttributes(pairs=pairs(params)),),
+            operations=Operations(ops=(monitor,)),
         ),
         spec.bundle,
     )
@@ -337,15 +348,11 @@ def _mounts_of(spec: _BundleSpec, number: int) -> tuple[list[str], list[str]]:
     mappings = list(storage.mappings) if storage is not None else []
     if spec.has_service:
         mappings.append(
-            objects.StorageMapping(
-                source_dir="/etc/pacemaker/authkey", target_dir="/etc/pacemaker/authkey"
-            )
+            StorageMapping(source_dir="/etc/pacemaker/authkey", target_dir="/etc/pacemaker/authkey")
         )
         if all(mapping.target_dir != "/var/log" for mapping in mappings):
             mappings.append(
-                objects.StorageMapping(
-                    source_dir_root="/var/log/pacemaker/bundles", target_dir="/var/log"
-                )
+                StorageMapping(source_dir_root="/var/log/pacemaker/bundles", target_dir="/var/log")
             )
 
     options = []

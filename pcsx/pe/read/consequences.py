@@ -6,7 +6,7 @@ failure (`on-fail`) is then carried out here.
 
 from __future__ import annotations
 
-from pcsx.cib.objects import HistoryOperation
+from pcsx.cib.objects.status import HistoryOperation
 from pcsx.pe.actions import fencing
 from pcsx.pe.actions.make import ensure_action
 from pcsx.pe.explain.notes import note

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from pcsx.cib.objects import HistoryOperation, ResourceOperations
+from pcsx.cib.objects.status import HistoryOperation, ResourceOperations
 from pcsx.cib.state.status import FACT, MAY_BE_PROMOTED, UNPROBED
 from pcsx.common.lean import dataclass
 from pcsx.pe.actions.fencing import can_fence

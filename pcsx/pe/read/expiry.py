@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import Final
 
 from pcsx.cib.evaluate import seconds_of
-from pcsx.cib.objects import HistoryOperation
+from pcsx.cib.objects.status import HistoryOperation
 from pcsx.pe.actions.changes import parameters_changed
 from pcsx.pe.actions.cleanup import clear_failures
 from pcsx.pe.model import Node, Primitive, WorkingSet

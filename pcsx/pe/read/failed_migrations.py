@@ -12,7 +12,7 @@ from __future__ import annotations
 from typing import Final
 
 from pcsx.cib.evaluate import integer_of
-from pcsx.cib.objects import HistoryOperation
+from pcsx.cib.objects.status import HistoryOperation
 from pcsx.pe.model import (
     FailedMigration,
     MigrationOutcome,

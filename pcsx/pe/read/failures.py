@@ -6,7 +6,7 @@ import re
 from typing import Final
 
 from pcsx.cib.evaluate import integer_of, seconds_of
-from pcsx.cib.objects import HistoryOperation
+from pcsx.cib.objects.status import HistoryOperation
 from pcsx.common.lean import dataclass
 from pcsx.pe.model import Node, Resource, ResourceKind, WorkingSet
 from pcsx.pe.read.operations import interval_of

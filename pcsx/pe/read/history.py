@@ -7,10 +7,12 @@ histories of other nodes show. They are therefore read in repeated passes until 
 from __future__ import annotations
 
 import re
+from dataclasses import replace
 from typing import Final
 
-from pcsx.cib import objects
 from pcsx.cib.evaluate import RuleContext, integer_of, seconds_of, truth_of
+from pcsx.cib.objects.resources import CloneDefinition, PrimitiveDefinition
+from pcsx.cib.objects.status import HistoryOperation, NodeState, ResourceOperations
 from pcsx.cib.state.status import LOST
 from pcsx.pe.actions.make import ensure_action
 from pcsx.pe.explain.notes import note
@@ -94,7 +96,7 @@ def _read_failed_probes(work: WorkingSet, orphans: list[Primitive]) -> None:
     broken_standbys.hold_in_place(work)
 
 
-def _is_marked_lost(state: objects.NodeState) -> bool:
+def _is_marked_lost(state: NodeState) -> bool:
     """Return whether the node has the `LOST` attribute, which delays its recovery."""
     blocks = (block for transient in state.transient for block in transient.attributes)
     return any(pair.name == LOST for block in blocks for pair in block.pairs)
@@ -115,7 +117,7 @@ def _must_wait(work: WorkingSet, node: Node) -> bool:
 def _read_node(
     work: WorkingSet,
     node: Node,
-    state: objects.NodeState,
+    state: NodeState,
     context: RuleContext,
     orphans: list[Primitive],
 ) -> None:
@@ -139,7 +141,7 @@ def _read_node(
 
 
 def _read_remote_state(
-    work: WorkingSet, node: Node, state: objects.NodeState, context: RuleContext
+    work: WorkingSet, node: Node, state: NodeState, context: RuleContext
 ) -> None:
     """Read the state of a Pacemaker Remote node, except its histories."""
     update_remote_online_status(node)
@@ -172,7 +174,7 @@ def _read_remote_state(
 
 
 def _read_history(
-    work: WorkingSet, node: Node, history: objects.ResourceOperations, orphans: list[Primitive]
+    work: WorkingSet, node: Node, history: ResourceOperations, orphans: list[Primitive]
 ) -> None:
     uses_locks = work.options.shutdown_lock
     is_plain_probe = not uses_locks and history.is_plain_probe
@@ -226,8 +228,8 @@ def _read_history(
 
 
 def _read_protected(
-    reader: HistoryReader, entries: list[objects.HistoryOperation]
-) -> list[objects.HistoryOperation]:
+    reader: HistoryReader, entries: list[HistoryOperation]
+) -> list[HistoryOperation]:
     """Read a history in which a failed migration is reported, but is no reason for a restart."""
     work = reader.work
     rsc = reader.rsc
@@ -255,9 +257,7 @@ def _read_plain_probe(rsc: Primitive, node: Node) -> None:
         rsc.role = previous_role
 
 
-def _read_lock(
-    work: WorkingSet, rsc: Primitive, node: Node, history: objects.ResourceOperations
-) -> None:
+def _read_lock(work: WorkingSet, rsc: Primitive, node: Node, history: ResourceOperations) -> None:
     since_s = integer_of(history.get("shutdown-lock"))
     if not since_s:
         return
@@ -369,13 +369,13 @@ def _instance_for(work: WorkingSet, clone: Clone, node: Node, base: str) -> Prim
 
 
 def _create_removed_clone(
-    work: WorkingSet, node: Node, history: objects.ResourceOperations
+    work: WorkingSet, node: Node, history: ResourceOperations
 ) -> Primitive | None:
     """Create the removed clone that *history* belongs to, if it is known; return the instance."""
     id = history.id.partition(":")[0]
     definition = work.cib.removed_resources.get(id) if work.options.stop_removed_resources else None
     # If the id is in use, the clone exists already, and this instance is above its `clone-max`.
-    if not isinstance(definition, objects.CloneDefinition) or id in work.by_base_id:
+    if not isinstance(definition, CloneDefinition) or id in work.by_base_id:
         return None
     clone = unpack(work, definition, None)
     if clone is None:
@@ -384,9 +384,7 @@ def _create_removed_clone(
     return find_resource(work, node, history.id)
 
 
-def _create_removed_resource(
-    work: WorkingSet, history: objects.ResourceOperations
-) -> Primitive | None:
+def _create_removed_resource(work: WorkingSet, history: ResourceOperations) -> Primitive | None:
     """Create a resource for a history that has no resource in the configuration."""
     extra_attributes = tuple(
         (name, value)
@@ -395,13 +393,14 @@ def _create_removed_resource(
     )
 
     definition = work.cib.removed_resources.get(history.id)
-    if not isinstance(definition, objects.PrimitiveDefinition):
-        definition = objects.PrimitiveDefinition(id=history.id)
-    recorded = definition.replaced(
+    if not isinstance(definition, PrimitiveDefinition):
+        definition = PrimitiveDefinition(id=history.id)
+    recorded = replace(
+        definition,
         class_=history.get("class"),
         provider=history.get("provider") or None,
         type=history.get("type"),
-        extra=objects.Extra(extra_attributes, ()),
+        extra=extra_attributes,
     )
 
     orphan = unpack(work, recorded, None)

@@ -4,25 +4,30 @@ from __future__ import annotations
 
 from typing import Final
 
-from pcsx.cib import objects
+from pcsx.cib.objects.nvpairs import InstanceAttributes, MetaAttributes, NvPair
+from pcsx.cib.objects.resources import (
+    GroupDefinition,
+    Operation,
+    Operations,
+    PrimitiveDefinition,
+    Template,
+)
 from pcsx.pe.model import WorkingSet
 from pcsx.pe.read.nodes import remote_node
 
 CONNECTION: Final = ("ocf", "pacemaker", "remote")
 
 
-def read_implied(work: WorkingSet) -> list[objects.PrimitiveDefinition]:
+def read_implied(work: WorkingSet) -> list[PrimitiveDefinition]:
     """Create the nodes that connections and `remote-node` options imply.
 
     Return the definitions of the connections to guests, which are not configured.
     """
     implied = []
     for config in work.cib.resources:
-        if isinstance(config, objects.PrimitiveDefinition) and not isinstance(
-            config, objects.Template
-        ):
-            candidates: tuple[objects.PrimitiveDefinition, ...] = (config,)
-        elif isinstance(config, objects.GroupDefinition):
+        if isinstance(config, PrimitiveDefinition) and not isinstance(config, Template):
+            candidates: tuple[PrimitiveDefinition, ...] = (config,)
+        elif isinstance(config, GroupDefinition):
             candidates = config.members
         else:
             continue
@@ -42,7 +47,7 @@ def read_implied(work: WorkingSet) -> list[objects.PrimitiveDefinition]:
     return implied
 
 
-def _guest_of(config: objects.PrimitiveDefinition) -> objects.PrimitiveDefinition | None:
+def _guest_of(config: PrimitiveDefinition) -> PrimitiveDefinition | None:
     meta: dict[str, str] = {}
     for block in config.meta:
         for pair in block.pairs:
@@ -71,7 +76,7 @@ def connection_config(
     start_timeout: str | None,
     allow_migrate: str | None = None,
     managed: str | None = None,
-) -> objects.PrimitiveDefinition:
+) -> PrimitiveDefinition:
     """Return the definition of a connection to the node *name* that runs in *container*."""
     meta = {
         "internal_rsc": "true",
@@ -81,32 +86,28 @@ def connection_config(
     }
 
     ops = [
-        objects.Operation(
-            id=f"{name}-monitor-interval-30s", name="monitor", interval="30s", timeout="30s"
-        )
+        Operation(id=f"{name}-monitor-interval-30s", name="monitor", interval="30s", timeout="30s")
     ]
     if start_timeout is not None:
         ops.append(
-            objects.Operation(
+            Operation(
                 id=f"{name}-start-interval-0", name="start", interval="0", timeout=start_timeout
             )
         )
 
-    return objects.PrimitiveDefinition(
+    return PrimitiveDefinition(
         id=name,
         class_="ocf",
         provider="pacemaker",
         type="remote",
-        meta=(objects.MetaAttributes(pairs=pairs(meta)),),
-        params=(objects.InstanceAttributes(pairs=pairs({"addr": addr, "port": port})),),
-        operations=objects.Operations(ops=tuple(ops)),
+        meta=(MetaAttributes(pairs=pairs(meta)),),
+        params=(InstanceAttributes(pairs=pairs({"addr": addr, "port": port})),),
+        operations=Operations(ops=tuple(ops)),
     )
 
 
-def pairs(values: dict[str, str | None]) -> tuple[objects.NvPair, ...]:
+def pairs(values: dict[str, str | None]) -> tuple[NvPair, ...]:
     """Return those *values* that are not None, as pairs."""
     return tuple(
-        objects.NvPair(name=name, value=value)
-        for name, value in values.items()
-        if value is not None
+        NvPair(name=name, value=value) for name, value in values.items() if value is not None
     )

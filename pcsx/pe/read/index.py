@@ -7,8 +7,8 @@ pending entry has no call id yet (`PENDING`), so it is compared by its transitio
 from __future__ import annotations
 
 from pcsx.cib.evaluate import truth_of
-from pcsx.cib.objects import Document, HistoryOperation, ResourceOperations
-from pcsx.cib.objects.status import transition_of
+from pcsx.cib.objects.document import Document
+from pcsx.cib.objects.status import HistoryOperation, ResourceOperations, transition_of
 from pcsx.pe.model import Node, Resource
 from pcsx.pe.sorting import merge_sorted
 

@@ -7,7 +7,7 @@ is missing. If a step has failed, the resource may be active on both nodes.
 
 from __future__ import annotations
 
-from pcsx.cib.objects import HistoryOperation
+from pcsx.cib.objects.status import HistoryOperation
 from pcsx.pe.model import Node, Primitive, Role, WorkingSet
 from pcsx.pe.read.active import add_active
 from pcsx.pe.read.failed_migrations import is_superseded

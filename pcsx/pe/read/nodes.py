@@ -7,7 +7,7 @@ from bisect import insort
 from typing import Any
 
 from pcsx.cib.evaluate import RuleContext, fill, integer_of
-from pcsx.cib.objects import Document
+from pcsx.cib.objects.document import Document
 from pcsx.pe.model import Node, WorkingSet
 from pcsx.values import score_of
 

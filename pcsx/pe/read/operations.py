@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from pcsx.cib.evaluate import duration_ms_of, fill, moment_of, truth_of
-from pcsx.cib.objects import Operation
+from pcsx.cib.objects.resources import Operation
 from pcsx.pe.model import Node, OnFail, Resource, Role, WorkingSet
 from pcsx.pe.read.meta import role_of
 from pcsx.pe.read.parameters import params_of, rule_context

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from pcsx.cib.evaluate import RuleContext, depends_on_node, fill
-from pcsx.cib.objects import NvBlock
+from pcsx.cib.objects.nvpairs import NvBlock
 from pcsx.pe.model import Node, Resource, WorkingSet
 
 

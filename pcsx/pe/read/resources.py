@@ -5,10 +5,20 @@ Bundles are in `bundles.py`, the effects of meta attributes in `meta.py`.
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Final
 
-from pcsx.cib import objects
 from pcsx.cib.evaluate import RuleContext, fill, integer_of, truth_of
+from pcsx.cib.objects.resources import (
+    BundleDefinition,
+    CloneDefinition,
+    GroupDefinition,
+    Operation,
+    Operations,
+    PrimitiveDefinition,
+    ResourceDefinition,
+    Template,
+)
 from pcsx.pe.model import (
     Bundle,
     Clone,
@@ -39,7 +49,7 @@ def read_resources(work: WorkingSet) -> None:
     )
     implied = read_implied(work)
     for config in (*work.cib.resources, *implied):
-        if isinstance(config, objects.Template):
+        if isinstance(config, Template):
             work.templates.setdefault(config.id, [])
             continue
         rsc = unpack(work, config, None)
@@ -57,7 +67,7 @@ def read_resources(work: WorkingSet) -> None:
 
 def unpack(
     work: WorkingSet,
-    config: objects.ResourceDefinition,
+    config: ResourceDefinition,
     parent: Collective | None,
     *,
     number: int | None = None,
@@ -68,7 +78,7 @@ def unpack(
 
     With *number*, it is a clone instance or a member of one. *meta* adds options to its own.
     """
-    if isinstance(config, objects.PrimitiveDefinition):
+    if isinstance(config, PrimitiveDefinition):
         merged = expand_template(work, config)
         if merged is None:
             return None
@@ -83,7 +93,7 @@ def unpack(
         rsc.meta = meta
     rsc.exclusive_discovery = exclusive
 
-    if isinstance(config, objects.PrimitiveDefinition):
+    if isinstance(config, PrimitiveDefinition):
         rsc.agent = (config.class_ or "", config.provider or "", config.type or "")
         rsc.is_connection = tuple(word.lower() for word in rsc.agent) == CONNECTION
         if config.operations is not None:
@@ -107,13 +117,11 @@ def unpack(
     return rsc
 
 
-_KINDS: Final[
-    dict[type[objects.ResourceDefinition], type[Primitive | ResourceGroup | Clone | Bundle]]
-] = {
-    objects.PrimitiveDefinition: Primitive,
-    objects.GroupDefinition: ResourceGroup,
-    objects.CloneDefinition: Clone,
-    objects.BundleDefinition: Bundle,
+_KINDS: Final[dict[type[ResourceDefinition], type[Primitive | ResourceGroup | Clone | Bundle]]] = {
+    PrimitiveDefinition: Primitive,
+    GroupDefinition: ResourceGroup,
+    CloneDefinition: Clone,
+    BundleDefinition: Bundle,
 }
 
 
@@ -178,7 +186,7 @@ def _force_anonymous(work: WorkingSet, rsc: Primitive, clone: Clone) -> None:
 
 def _unpack_group(work: WorkingSet, rsc: ResourceGroup) -> bool:
     config = rsc.config
-    assert isinstance(config, objects.GroupDefinition)
+    assert isinstance(config, GroupDefinition)
     rsc.ordered = truth_of(rsc.meta.get("ordered"), default=True)
     rsc.collocated = truth_of(rsc.meta.get("collocated"), default=True)
     for member in config.members:
@@ -190,7 +198,7 @@ def _unpack_group(work: WorkingSet, rsc: ResourceGroup) -> bool:
 
 def _unpack_clone(work: WorkingSet, rsc: Clone) -> bool:
     config = rsc.config
-    assert isinstance(config, objects.CloneDefinition)
+    assert isinstance(config, CloneDefinition)
     if not config.contents:
         return False
 
@@ -282,9 +290,7 @@ def _read_utilization(work: WorkingSet, rsc: Resource) -> None:
 # --- Templates --------------------------------------------------------------------------------
 
 
-def expand_template(
-    work: WorkingSet, config: objects.PrimitiveDefinition
-) -> objects.PrimitiveDefinition | None:
+def expand_template(work: WorkingSet, config: PrimitiveDefinition) -> PrimitiveDefinition | None:
     """Return *config* merged with its template, and with its operations resolved.
 
     None if the template does not exist.
@@ -293,13 +299,13 @@ def expand_template(
     if config.template is None:
         if own is config.operations:
             return config
-        return config.replaced(operations=own)
+        return replace(config, operations=own)
 
     template = next(
         (
             item
             for item in work.cib.resources
-            if isinstance(item, objects.Template) and item.id == config.template
+            if isinstance(item, Template) and item.id == config.template
         ),
         None,
     )
@@ -310,7 +316,8 @@ def expand_template(
     if config.id not in users:
         users.append(config.id)
 
-    return config.replaced(
+    return replace(
+        config,
         class_=template.class_,
         provider=template.provider,
         type=template.type,
@@ -322,17 +329,13 @@ def expand_template(
     )
 
 
-def _operations_of(
-    work: WorkingSet, operations: objects.Operations | None
-) -> objects.Operations | None:
+def _operations_of(work: WorkingSet, operations: Operations | None) -> Operations | None:
     if operations is not None and operations.id_ref is not None:
-        return work.cib.find(objects.Operations, operations.id_ref)
+        return work.cib.find(Operations, operations.id_ref)
     return operations
 
 
-def _merge_operations(
-    own: objects.Operations | None, template: objects.Operations | None
-) -> objects.Operations | None:
+def _merge_operations(own: Operations | None, template: Operations | None) -> Operations | None:
     """Return the operations of both.
 
     An operation of the resource replaces that of the template with the same name and role.
@@ -340,12 +343,12 @@ def _merge_operations(
     if own is None or template is None:
         return own or template
     keys = {_operation_key(op) for op in own.ops}
-    return own.replaced(
-        ops=own.ops + tuple(op for op in template.ops if _operation_key(op) not in keys)
+    return replace(
+        own, ops=own.ops + tuple(op for op in template.ops if _operation_key(op) not in keys)
     )
 
 
-def _operation_key(op: objects.Operation) -> tuple[str | None, str]:
+def _operation_key(op: Operation) -> tuple[str | None, str]:
     role = (op.role or "Started").lower()
     if role in ("started", "unpromoted", "slave"):
         role = "started"

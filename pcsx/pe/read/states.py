@@ -11,7 +11,7 @@ import re
 from typing import Final
 
 from pcsx.cib.evaluate import RuleContext, fill, integer_of, seconds_of, truth_of
-from pcsx.cib.objects import NodeState
+from pcsx.cib.objects.status import NodeState
 from pcsx.cib.properties.cluster_options import QuorumPolicy
 from pcsx.pe.actions import fencing
 from pcsx.pe.model import Node, Ticket, WorkingSet
@@ -28,7 +28,6 @@ def read_tickets(work: WorkingSet) -> None:
         ticket = work.tickets.setdefault(state.id, Ticket(state.id))
         ticket.granted = truth_of(state.granted)
         ticket.standby = truth_of(state.standby)
-        ticket.attrs = dict(state.extra.attributes)
 
 
 def node_of_state(work: WorkingSet, state: NodeState) -> Node | None:

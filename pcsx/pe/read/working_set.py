@@ -6,13 +6,13 @@ from datetime import datetime
 
 from pcsx.cib.document import Cib
 from pcsx.cib.evaluate import RuleContext, integer_of, passes, truth_of
-from pcsx.cib.objects import (
+from pcsx.cib.objects.constraints import (
     Constraint,
-    Document,
     LocationConstraint,
     OrderConstraint,
     TicketConstraint,
 )
+from pcsx.cib.objects.document import Document
 from pcsx.cib.pacemaker.upgrade import upgraded
 from pcsx.cib.state.status import AS_PACEMAKER
 from pcsx.pe.constraints import colocation, location, ordering, tickets

@@ -15,7 +15,7 @@ from itertools import islice
 from typing import Final, NamedTuple
 
 from pcsx.catalog.tables import ADDRESS_AGENTS
-from pcsx.cib.objects import NodeState
+from pcsx.cib.objects.status import NodeState
 from pcsx.cib.state.start_failures import (
     CAUSED_FENCING,
     MANUAL_ACTION,

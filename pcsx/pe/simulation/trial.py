@@ -10,7 +10,7 @@ from datetime import datetime
 from typing import Final
 
 from pcsx.cib.document import Cib
-from pcsx.cib.objects import Document
+from pcsx.cib.objects.document import Document
 from pcsx.cib.pacemaker.upgrade import upgraded
 from pcsx.cib.properties.cluster_options import cluster_options
 from pcsx.cib.resources.excerpts import Sections, changed_part

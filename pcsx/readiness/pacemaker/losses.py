@@ -14,7 +14,7 @@ from enum import Enum, auto
 from typing import Final, NamedTuple
 
 from pcsx.cib.document import Cib
-from pcsx.cib.objects import Document
+from pcsx.cib.objects.document import Document
 from pcsx.common.readiness_model import DownService, LossForecast
 from pcsx.pe.model import Bundle, Node, Primitive, WorkingSet
 from pcsx.pe.read.working_set import read, working_set

@@ -70,11 +70,7 @@ class LogStatus:
     role: str
     term: int
     leader: int
-    last_index: int
     commit: int
-    snapshot_index: int
-    followers: tuple[tuple[int, int], ...]
-    """On a leader: each follower, and the last index up to which its disk has all entries."""
     lease_ms: int
     """Remaining time in ms of the leader's lease, as this node sees it."""
 
@@ -170,14 +166,10 @@ class Log(RaftState):
         """Return the state of the log as administrators see it."""
         role = "follower"
         until_ms = self.seen_lease.until_ms
-        followers: tuple[tuple[int, int], ...] = ()
         match self.role:
             case Leading() as leading:
                 role = "leader"
                 until_ms = leading.rounds.lease_until_ms
-                followers = tuple(
-                    (node, progress.match) for node, progress in sorted(leading.progress.items())
-                )
             case Candidate(pre=pre):
                 role = "precandidate" if pre else "candidate"
 
@@ -196,10 +188,7 @@ class Log(RaftState):
             role,
             term=self.term,
             leader=self.leader,
-            last_index=self.last_index,
             commit=self.commit_index,
-            snapshot_index=self.snapshot.index,
-            followers=followers,
             lease_ms=max(0, until_ms - now.ms),
         )
 

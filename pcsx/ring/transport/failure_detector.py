@@ -46,7 +46,6 @@ class PeerHealth:
 
     __slots__ = (
         "asked_ms",
-        "beat",
         "boot",
         "brain_age_ms",
         "expired_at_ms",
@@ -87,7 +86,6 @@ class PeerHealth:
         """When other nodes were last asked to probe the peer."""
 
         self.row: Reachability | None = None
-        self.beat: bytes | None = None
         self.number = 0
         """Sequence number of the newest heartbeat from this boot, on any link."""
 
@@ -170,7 +168,6 @@ class Detector:
             if health.reach in (Reach.UP, Reach.SUSPECT) and health.boot != NO_BOOT:
                 reports.append(self._set_state(health, Reach.DOWN, ReachReason.REBOOTED, now_ms))
             health.boot = boot
-            health.beat = None
             health.number = 0
             health.recently_heard = 0
             health.recently_heard_ms = -1

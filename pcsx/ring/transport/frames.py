@@ -97,15 +97,6 @@ class PeerMessage:
 
 
 @dataclass(frozen=True, slots=True)
-class BeatHeard:
-    """The payload that a peer repeats in its heartbeats has changed."""
-
-    node: int
-    boot: Boot
-    payload: bytes
-
-
-@dataclass(frozen=True, slots=True)
 class Reachability:
     """A row of the reachability matrix: the peers that *node* has heard within the *down* timeout.
 
@@ -234,7 +225,6 @@ class DirectSessions:
 ToBrain = (
     PeerState
     | PeerMessage
-    | BeatHeard
     | Rows
     | Doubt
     | RefusedByPeer
@@ -292,13 +282,6 @@ class AskDirect:
 
 
 @dataclass(frozen=True, slots=True)
-class SetBeatPayload:
-    """Send *payload* (up to 400 bytes) with every heartbeat from now on."""
-
-    payload: bytes
-
-
-@dataclass(frozen=True, slots=True)
 class Pulse:
     """The brain is alive. Every frame shows that; this one is sent if there is no other."""
 
@@ -306,22 +289,6 @@ class Pulse:
 @dataclass(frozen=True, slots=True)
 class Farewell:
     """Notify all peers that this node has stopped its services and is leaving."""
-
-
-@dataclass(frozen=True, slots=True)
-class RefusePeer:
-    """Send *node* a refusal (see `RefusedByPeer`) until `ConfigureHeart` or `AcceptPeer`."""
-
-    node: int
-    verdict: str
-    reason: str
-
-
-@dataclass(frozen=True, slots=True)
-class AcceptPeer:
-    """Stop refusing *node*."""
-
-    node: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -356,11 +323,8 @@ ToHeart = (
     ConfigureHeart
     | Unconfigure
     | Transmit
-    | SetBeatPayload
     | Pulse
     | Farewell
-    | RefusePeer
-    | AcceptPeer
     | NoPower
     | AskStats
     | Guard

@@ -161,8 +161,6 @@ class Handshakes:
         # *now_ms* may be the arrival time of a heartbeat that was read late.
         latest_ms = state.latest_ms
         self._beats.send(peer, self._beats.tail(latest_ms - state.brain_heard_ms), latest_ms, out)
-        if peer.refusal is not None:
-            state.send_control(peer, peer.refusal, now_ms, out)
 
     def on_refusal(self, node: int, refusal: object, now_ms: int, out: list[HeartEffect]) -> None:
         """Report a peer's refusal to the brain if it is new."""

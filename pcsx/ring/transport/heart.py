@@ -17,7 +17,6 @@ from pcsx.ring.codec import Malformed
 from pcsx.ring.config import MAX_NODES, RingConfig
 from pcsx.ring.feature_levels import FEATURES, Range
 from pcsx.ring.port import Note
-from pcsx.ring.transport import packets
 from pcsx.ring.transport.failure_detector import Detector
 from pcsx.ring.transport.frames import (
     AskDirect,
@@ -28,7 +27,6 @@ from pcsx.ring.transport.frames import (
     DirectSessions,
     Guard,
     HeartStats,
-    SetBeatPayload,
     ToHeart,
     Transmit,
     Unconfigure,
@@ -83,7 +81,6 @@ class Heart:
         self._realtime = realtime
         self._gate = Gate(entropy)
         self._handshake_ids = count(1)
-        self._payload = b""
         """The brain's part of the heartbeats."""
         self._reported_sessions: tuple[DirectSession, ...] | None = None
         """The direct path sessions last reported to the brain, or None if it has not asked."""
@@ -188,13 +185,6 @@ class Heart:
                 else:
                     for _ in frame.nodes:
                         self.counters.drop("nosession")
-            case SetBeatPayload():
-                assert len(frame.payload) <= packets.BEAT_BYTES_MAX, (
-                    "the heartbeat payload is too long"
-                )
-                self._payload = frame.payload
-                if ring is not None:
-                    ring.beats.payload = frame.payload
             case ConfigureHeart():
                 self._configure(frame, now_ms, out)
             case Unconfigure():
@@ -246,7 +236,6 @@ class Heart:
             ),
             self.counters,
             now_ms,
-            payload=self._payload,
             gate=self._gate,
             handshake_ids=self._handshake_ids,
             realtime=self._realtime,
@@ -256,7 +245,6 @@ class Heart:
         """Forget all peers and close all sockets."""
         self.ring = None
         self.deadline_ms = None
-        self._payload = b""
         out += (Bind(()), StoreDeathNotices(Boot(0, 0), ()))
 
     def _stats(self, now_ms: int) -> bytes:

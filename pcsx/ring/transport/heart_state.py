@@ -38,8 +38,6 @@ class Peer:
         "links",
         "node",
         "paths",
-        "refusal",
-        "refuse_next_ms",
         "refused",
         "refused_ms",
     )
@@ -54,8 +52,6 @@ class Peer:
         self.links = paths.links
         self.health = health
         self.assembly = Reassembly()
-        self.refusal: Refusal | None = None
-        self.refuse_next_ms = 0
         self.refused: Refusal | None = None
         self.refused_ms = 0
         self.last_reported_offer: tuple[int, FeatureOffer | None] = (0, None)

@@ -27,17 +27,15 @@ NEWS_BEATS: Final = 3
 
 
 class Heartbeats:
-    """This node's heartbeats. *payload* is data from the brain that each one carries."""
+    """This node's heartbeats."""
 
-    def __init__(self, state: HeartState, payload: bytes, now_ms: int, *, realtime: bool) -> None:
-        self.payload = payload
+    def __init__(self, state: HeartState, now_ms: int, *, realtime: bool) -> None:
         self.due_ms = now_ms
         self.number = 0
         self._state = state
         self._realtime = realtime
         self._last_due_ms = 0
         """When the last heartbeat was due."""
-        self._sent_payload = b""
         self._last_content: object = None
         """The content of the last heartbeat, excluding counters and times."""
         self._news_beats_left = 0
@@ -49,7 +47,7 @@ class Heartbeats:
     def next_ms(self) -> int:
         """Return when the next heartbeat is due. News ends the calm interval."""
         detector = self._state.detector
-        if self._was_calm and (self.payload != self._sent_payload or detector.has_news):
+        if self._was_calm and detector.has_news:
             self._was_calm = False
             self.due_ms = min(self.due_ms, self._last_due_ms + detector.timers.beat_ms)
         return self.due_ms
@@ -102,7 +100,6 @@ class Heartbeats:
             detector.recently_heard,
             row.seq,
             row.doubtful,
-            self.payload,
             brain_age_ms > BRAIN_SLOW_MS,
         )
         if content != self._last_content:
@@ -110,7 +107,6 @@ class Heartbeats:
             self._news_beats_left = NEWS_BEATS
         elif self._news_beats_left:
             self._news_beats_left -= 1
-        self._sent_payload = self.payload
         return self.tail(brain_age_ms)
 
     def tail(self, brain_age_ms: int) -> bytes:
@@ -120,16 +116,12 @@ class Heartbeats:
         """
         detector = self._state.detector
         row = detector.row
-        return (
-            packets.pack_beat_tail(
-                min(brain_age_ms, 0xFFFFFFFF),
-                min(detector.stall_ms, 0xFFFFFFFF),
-                detector.recently_heard,
-                row.hears >> 1,
-                row.seq,
-                len(self.payload),
-            )
-            + self.payload
+        return packets.pack_beat_tail(
+            min(brain_age_ms, 0xFFFFFFFF),
+            min(detector.stall_ms, 0xFFFFFFFF),
+            detector.recently_heard,
+            row.hears >> 1,
+            row.seq,
         )
 
     def send(self, peer: Peer, tail: bytes, now_ms: int, out: list[HeartEffect]) -> None:

@@ -12,7 +12,7 @@ from pcsx.ring.transport import packets
 from pcsx.ring.transport.death_notice import open_death_notice, open_panic_notice, panic_key
 from pcsx.ring.transport.failure_detector import BRAIN_SLOW_MS
 from pcsx.ring.transport.fragments import Reassembly, unpack_messages
-from pcsx.ring.transport.frames import BeatHeard, PeerMessage, Reach, Reachability, ReachReason
+from pcsx.ring.transport.frames import PeerMessage, Reach, Reachability, ReachReason
 from pcsx.ring.transport.handshakes import Handshakes
 from pcsx.ring.transport.heart_port import Datagram, HeartEffect, ReportToBrain
 from pcsx.ring.transport.heart_state import HeartState, Peer, report
@@ -124,10 +124,9 @@ class Incoming:
         now_ms: int,
         out: list[HeartEffect],
     ) -> None:
-        """Update the link, and what is known about the peer. See `packets.Heartbeat`."""
+        """Update the link, and what is known about the peer. See `packets.unpack_beat`."""
         detector = self._state.detector
         health = peer.health
-        fields, payload = packets.unpack_beat(plain)
         (
             flags,
             links_heard,
@@ -141,8 +140,7 @@ class Incoming:
             recently_heard,
             reachable,
             row_seq,
-            _payload_length,
-        ) = fields
+        ) = packets.unpack_beat(plain)
 
         link.record_heartbeat(
             number=number,
@@ -175,10 +173,6 @@ class Incoming:
 
         if brain_age_ms > BRAIN_SLOW_MS or health.why is ReachReason.BRAIN:
             report(detector.record_brain_age(health, brain_age_ms, now_ms), out)
-
-        if payload != health.beat:
-            health.beat = payload
-            out.append(ReportToBrain(BeatHeard(peer.id, channel.boot, payload)))
 
     def _on_death_notice(
         self, data: bytes, kind: int, session: int, now_ms: int, out: list[HeartEffect]

@@ -59,9 +59,6 @@ FIPS_FLAG: Final = 16
 PACKET_SIZES: Final = (1200, 1432, 8932)
 """Packet sizes that are probed on a path. The first fits everywhere and is not probed."""
 
-BEAT_BYTES_MAX: Final = 400
-"""Largest size of the brain's payload in a heartbeat."""
-
 
 class Dropped(Exception):
     """A packet was dropped; *reason* is the last part of its counter's name."""
@@ -84,40 +81,16 @@ class Header(NamedTuple):
 
 # --- heartbeats -----------------------------------------------------------------------------------
 
-_BEAT: Final = struct.Struct(">BBHIQQIIIQQQH")
+_BEAT: Final = struct.Struct(">BBHIQQIIIQQQ2x")
 _BEAT_HEAD: Final = struct.Struct(">BBHIQQI")
-_BEAT_TAIL: Final = struct.Struct(">IIQQQH")
+_BEAT_TAIL: Final = struct.Struct(">IIQQQ2x")
+"""The last two bytes must be zero, because 0.7.0 reads them as the length of a payload."""
 DOUBTFUL: Final = 1
 """Flag: the sender's heart has stalled, so its list of reachable peers is unreliable."""
 REALTIME: Final = 2
 """Flag: the sender's heart has real-time priority."""
 READS_DIRECT: Final = 4
 """Flag: the sender's brain reads `DIRECT` packets of the same session."""
-
-
-class Heartbeat(NamedTuple):
-    """One heartbeat. Node masks use bit id - 1, so that 64 nodes fit.
-
-    *links_heard* are the links on which the sender hears the receiver, and *size_heard* is the
-    largest packet that has arrived on this link. *echo_ms* echoes the receiver's latest timestamp
-    on this link, and *held_ms* is how long ago that arrived. *recently_heard* are the nodes that
-    the sender has heard within three heartbeats. *hears* are those within the *down* timeout; this
-    is the sender's *row* of the reachability matrix, and *row_seq* is its version.
-    """
-
-    flags: int
-    links_heard: int
-    size_heard: int
-    number: int
-    sent_ms: int
-    echo_ms: int
-    held_ms: int
-    brain_age_ms: int
-    stall_ms: int
-    recently_heard: int
-    hears: int
-    row_seq: int
-    length: int
 
 
 pack_beat_head = _BEAT_HEAD.pack
@@ -127,16 +100,21 @@ pack_beat_tail = _BEAT_TAIL.pack
 BEAT_SIZE: Final = _BEAT.size
 
 
-def unpack_beat(plain: bytes) -> tuple[tuple[int, ...], bytes]:
-    """Return the fields of a heartbeat, in the order of `Heartbeat`, and the brain's payload."""
+def unpack_beat(plain: bytes) -> tuple[int, ...]:
+    """Return the fields of a heartbeat. Node masks use bit id - 1, so that 64 nodes fit.
+
+    They are: flags, links_heard, size_heard, number, sent_ms, echo_ms, held_ms, brain_age_ms,
+    stall_ms, recently_heard, hears and row_seq.
+
+    *links_heard* are the links on which the sender hears the receiver, and *size_heard* is the
+    largest packet that has arrived on this link. *echo_ms* echoes the receiver's latest timestamp
+    on this link, and *held_ms* is how long ago that arrived. *recently_heard* are the nodes that
+    the sender has heard within three heartbeats. *hears* are those within the *down* timeout; this
+    is the sender's *row* of the reachability matrix, and *row_seq* is its version.
+    """
     if len(plain) < BEAT_SIZE:
         raise Malformed("truncated heartbeat")
-    fields = _BEAT.unpack_from(plain)
-    payload_length = fields[-1]
-    end = BEAT_SIZE + payload_length
-    if payload_length > BEAT_BYTES_MAX or end > len(plain):
-        raise Malformed("invalid payload length in heartbeat")
-    return fields, plain[BEAT_SIZE:end]
+    return _BEAT.unpack_from(plain)
 
 
 # --- control messages -----------------------------------------------------------------------------

@@ -111,7 +111,6 @@ class PeerChanges:
 
         peer.node = peer.association.peer = node
         peer.association.local = state.local
-        peer.refusal = None
         return peer
 
     def _reject_fenced_boot(self, peer: Peer, now_ms: int, out: list[HeartEffect]) -> None:

@@ -14,12 +14,10 @@ from pcsx.ring.config import RingConfig
 from pcsx.ring.transport import packets
 from pcsx.ring.transport.failure_detector import Detector
 from pcsx.ring.transport.frames import (
-    AcceptPeer,
     Farewell,
     NoPower,
     Reach,
     ReachReason,
-    RefusePeer,
     ToHeart,
 )
 from pcsx.ring.transport.handshakes import Handshakes
@@ -29,7 +27,6 @@ from pcsx.ring.transport.heart_state import HeartState, report
 from pcsx.ring.transport.heartbeats import Heartbeats
 from pcsx.ring.transport.incoming import Incoming
 from pcsx.ring.transport.message_queue import MessageQueue
-from pcsx.ring.transport.packets import Refusal
 from pcsx.ring.transport.peer_changes import PeerChanges
 from pcsx.ring.transport.peer_probes import PeerProbes
 from pcsx.ring.transport.session import Gate, LocalIdentity
@@ -37,14 +34,12 @@ from pcsx.ring.transport.session import Gate, LocalIdentity
 LEAVE_NOTICE_REPEATS: Final = 5
 CLEANUP_INTERVAL_BEATS: Final = 16
 """Expired sessions and fragments are dropped once in this many heartbeats."""
-REFUSAL_REPEAT_MS: Final = 1000
 
 
 class RingHeart(HeartState):
     """The heart's state for one incarnation of the daemon in one cluster.
 
-    *payload* is the brain's data in the heartbeats. *gate* and *handshake_ids* outlive this object,
-    and are reused if the node joins another ring.
+    *gate* and *handshake_ids* outlive this object, and are reused if the node joins another ring.
     """
 
     def __init__(
@@ -55,14 +50,13 @@ class RingHeart(HeartState):
         counters: HeartCounters,
         now_ms: int,
         *,
-        payload: bytes,
         gate: Gate,
         handshake_ids: Iterator[int],
         realtime: bool,
     ) -> None:
         super().__init__(config, local, detector, counters, now_ms)
         self.messages = MessageQueue(self)
-        self.beats = Heartbeats(self, payload, now_ms, realtime=realtime)
+        self.beats = Heartbeats(self, now_ms, realtime=realtime)
         self.changes = PeerChanges(self, handshake_ids)
         self._probes = PeerProbes(self)
         self._handshakes = Handshakes(self, self.beats, gate)
@@ -87,14 +81,6 @@ class RingHeart(HeartState):
                     self.leave_notices_left = LEAVE_NOTICE_REPEATS
                     self._send_leave_notice(out)
                     self.notices_changed = True
-            case RefusePeer():
-                if (peer := self.peers.get(frame.node)) is not None:
-                    peer.refusal = Refusal(frame.verdict, frame.reason[:300])
-                    peer.refuse_next_ms = now_ms + REFUSAL_REPEAT_MS
-                    self.send_control(peer, peer.refusal, now_ms, out)
-            case AcceptPeer():
-                if (peer := self.peers.get(frame.node)) is not None:
-                    peer.refusal = None
             case NoPower(node, boot):
                 self.detector.record_power_off(node, boot, now_ms)
                 self._verdict_due_ms = self.detector.verdict_due_ms(now_ms)
@@ -143,9 +129,6 @@ class RingHeart(HeartState):
                 self._handshakes.call(association, now_ms, out)
             if association.current is not None:
                 self.beats.send(peer, tail, now_ms, out)
-                if peer.refusal is not None and now_ms >= peer.refuse_next_ms:
-                    peer.refuse_next_ms = now_ms + REFUSAL_REPEAT_MS
-                    self.send_control(peer, peer.refusal, now_ms, out)
         self._probes.send_due(now_ms, out)
 
     def _send_leave_notice(self, out: list[HeartEffect]) -> None:

@@ -66,7 +66,6 @@ def epoch_jump(boot: Boot) -> int:
 class Gathering:
     """State GATHER: looking for a group on which all its nodes agree."""
 
-    since_ms: int
     settle_ms: int
     """Before this time, a view is offered only if it includes all configured nodes."""
     timeout_at_ms: int
@@ -374,7 +373,6 @@ class Views:
             self._failed_attempts += 1  # the view that was on offer is given up
 
         self._state = Gathering(
-            since_ms=now.ms,
             settle_ms=now.ms + settle_ms,
             timeout_at_ms=now.ms + max(self._response_timeout_ms, settle_ms),
             join_due_ms=now.ms,

@@ -42,7 +42,6 @@ class CompletionFacts:
 
     objects: dict[str, KnownObject] = field(default_factory=dict)
     nodes: dict[str, str] = field(default_factory=dict)
-    tickets: set[str] = field(default_factory=set)
     agents: Agents | None = None
     changes: Callable[[], dict[str, str]] = dict
     """Returns the recorded changes and their commands, newest first."""
@@ -60,23 +59,10 @@ class CompletionFacts:
             for configured in self.objects.values()
             if configured.kind == "node"
         }
-        self.tickets = {
-            configured.text.partition(" ")[2]
-            for configured in self.objects.values()
-            if configured.kind == "ticket"
-        }
 
     def of_kinds(self, *kinds: str) -> list[KnownObject]:
         """Return the objects of these *kinds*, in the order of the configuration."""
         return [configured for configured in self.objects.values() if configured.kind in kinds]
-
-    def named(self) -> list[KnownObject]:
-        """Return the objects that can be shown, edited and deleted by their id."""
-        return [
-            configured
-            for configured in self.objects.values()
-            if configured.kind not in ("operation", "rule", "recipient", "permission")
-        ]
 
     # --- agents
 

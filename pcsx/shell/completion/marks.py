@@ -53,8 +53,8 @@ class Marker:
         self.tree = tree
         self.facts = facts
 
-    def marks(self, path: Path, text: str, *, skip_last: bool = True) -> list[Mark]:
-        """Return the marked words of *text*; *skip_last* leaves out the word being typed."""
+    def marks(self, path: Path, text: str) -> list[Mark]:
+        """Return the marked words of *text*, except the one that is being typed."""
         lines = typed_lines(text)
         # The second word of an earlier line may be an id that it defines, as in `primitive ID`.
         new_ids = {line.texts[1] for line in lines[:-1] if len(line.words) > 1}
@@ -62,7 +62,7 @@ class Marker:
         path = self.tree.pasted_level(path, first_words)
         marks: list[Mark] = []
         for number, line in enumerate(lines):
-            is_typing = skip_last and number == len(lines) - 1 and not line.after_blank
+            is_typing = number == len(lines) - 1 and not line.after_blank
             marks += self._line_marks(path, line, new_ids, is_last_word_incomplete=is_typing)
         return marks
 

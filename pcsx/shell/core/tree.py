@@ -13,7 +13,7 @@ import click
 
 from pcsx.common.lean import dataclass
 from pcsx.errors import Finding, Refused
-from pcsx.shell.core.words import Command, CommandGroup
+from pcsx.shell.core.words import CommandGroup
 
 WORDS: Final = {
     "help": "Show help for a command.",
@@ -190,6 +190,3 @@ def options_of(command: click.Command) -> list[tuple[str, str, bool]]:
             name = next((o for o in param.opts if o.startswith("--")), param.opts[0])
             options.append((name, param.help or "", not param.is_flag))
     return options
-
-
-__all__ = ["WORDS", "Command", "CommandMatch", "Path", "Tree", "options_of", "summary"]

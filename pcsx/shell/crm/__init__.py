@@ -5,10 +5,3 @@
 to the same configuration; whatever the syntax cannot express is printed as `xml`. `shell/editing/`
 adds validation and commits.
 """
-
-from pcsx.shell.crm.definition import Definition
-from pcsx.shell.crm.printing import show
-from pcsx.shell.crm.reading import read
-from pcsx.shell.crm.workspace import Workspace
-
-__all__ = ["Definition", "Workspace", "read", "show"]

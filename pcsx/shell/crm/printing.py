@@ -11,7 +11,7 @@ from typing import Final
 
 from pcsx.cib.editable import COMMENTS, Element
 from pcsx.cib.elements import REFERENCES, RESOURCES, SECTION_OF
-from pcsx.cib.ids import IdGenerator, ids_in
+from pcsx.cib.ids import IdGenerator
 from pcsx.errors import Refused
 from pcsx.shell.crm.acls import format_role, format_subject
 from pcsx.shell.crm.cluster import SECTIONS, format_node, format_options, format_topology
@@ -283,6 +283,3 @@ def _is_same_tree(original: Element, parsed: Element) -> bool:
         and len(original.children) == len(parsed.children)
         and all(map(_is_same_tree, original.children, parsed.children))
     )
-
-
-__all__ = ["ids_in", "show"]

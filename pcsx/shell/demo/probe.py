@@ -22,13 +22,11 @@ class Probe(threading.Thread):
         self._stop_requested = threading.Event()
         self.answers: list[float] = []
         """The time of each successful response."""
-        self.asked = 0
 
     def run(self) -> None:
         """Send requests until `end` is called."""
         while not self._stop_requested.is_set():
             began = time.monotonic()
-            self.asked += 1
             if self._send_request():
                 self.answers.append(time.monotonic())
             self._stop_requested.wait(max(0.0, INTERVAL_S - (time.monotonic() - began)))

@@ -31,12 +31,12 @@ from pcsx.shell.agents.secrets import private_names
 from pcsx.shell.base.called import is_called
 from pcsx.shell.base.files import read_text
 from pcsx.shell.core.review_facts import pending_change
-from pcsx.shell.crm import Workspace, read, show
 from pcsx.shell.crm.definition import Definition
 from pcsx.shell.crm.lexer import LineFinding, LogicalLine, at_line
 from pcsx.shell.crm.merging import merged
-from pcsx.shell.crm.reading import plain_agent, read_definition
-from pcsx.shell.crm.workspace import name_of
+from pcsx.shell.crm.printing import show
+from pcsx.shell.crm.reading import plain_agent, read, read_definition
+from pcsx.shell.crm.workspace import Workspace, name_of
 from pcsx.values import parse_bool, parse_role
 
 if TYPE_CHECKING:

@@ -46,11 +46,6 @@ class StateJournal:
             self._segments[-1].deltas.append((at_ms, delta))
         return delta
 
-    @property
-    def began_ms(self) -> int:
-        """Return the earliest time that can be shown, or 0."""
-        return self._segments[0].began_ms if self._segments else 0
-
     def at(self, moment_ms: int) -> Overview | None:
         """Return the overview at the time *moment_ms*, or None if that is too early."""
         index = bisect_right([segment.began_ms for segment in self._segments], moment_ms)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from pcsx.cib.objects import HistoryOperation, ResourceOperations
+from pcsx.cib.objects.status import HistoryOperation, ResourceOperations
 from pcsx.common.lean import dataclass
 from pcsx.pe.model import Node, Primitive, WorkingSet
 from pcsx.pe.output.report import shown_name

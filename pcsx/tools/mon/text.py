@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 from typing import Final
 
-from pcsx.cib.objects import HistoryOperation
+from pcsx.cib.objects.status import HistoryOperation
 from pcsx.cib.state.tickets import is_granted, is_standby
 from pcsx.common.status_model import FencingCase
 from pcsx.pe.model import FailedOperation, WorkingSet

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 
-from pcsx.cib.objects import HistoryOperation
+from pcsx.cib.objects.status import HistoryOperation
 from pcsx.cib.properties.attributes import resource_text
 from pcsx.pe.model import Node, Primitive, Resource, Role, WorkingSet
 from pcsx.pe.output.report import health_of, resource_lines, shown_role

@@ -71,7 +71,7 @@ def parameters(type_: str, host: Host) -> set[str]:
 @pytest.mark.parametrize("type_", SUBSTITUTES)
 def test_the_agent_is_listed_without_pacemaker(type_: str, machine: Machine):
     agents = InstalledAgents(machine.host, ())
-    assert agents.alternatives(type_) == [AgentName("ocf", "pacemaker", type_)]
+    assert AgentName("ocf", "pacemaker", type_) in agents.agents()
 
 
 @pytest.mark.parametrize("type_", SUBSTITUTES)

@@ -163,13 +163,6 @@ def test_garbage_is_no_change_and_no_snapshot(text: bytes) -> None:
     assert replica.cib.version == Version(0, 1, 0)
 
 
-def test_a_proposal_comes_over_the_wire_as_it_was() -> None:
-    proposal = proposal_for(start(), with_resource(start(), "r"), groups=("haclient",))
-    assert Proposal.from_json(proposal.to_json()) == proposal
-    with pytest.raises(Refused):
-        Proposal.from_json({**proposal.to_json(), "seq": "1"})
-
-
 def test_abandoned_change_drops_only_the_changes_based_on_it() -> None:
     leader = Replica(start())
     other = Replica(start())

@@ -11,7 +11,6 @@ from pcsx.cib.properties.options import (
     Kind,
     Table,
     check_options,
-    names_of,
 )
 from pcsx.errors import Severity
 
@@ -28,7 +27,6 @@ def test_every_default_is_a_value_that_its_option_accepts(table: Table) -> None:
 
 def test_the_older_and_the_newer_name_are_one_option() -> None:
     assert CLUSTER["fencing-enabled"] is CLUSTER["stonith-enabled"]
-    assert "fencing-enabled" not in names_of(CLUSTER)
 
 
 @pytest.mark.parametrize(

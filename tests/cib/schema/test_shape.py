@@ -9,8 +9,8 @@ from lxml import etree
 from pcsx.cib.document import Cib
 from pcsx.cib.new_cluster import first_document
 from pcsx.cib.pacemaker.upgrade import upgraded
-from pcsx.cib.schema import check_shape, new_shape_findings
 from pcsx.cib.schema.grammar import GRAMMAR, ROOT
+from pcsx.cib.schema.shape import check_shape, new_shape_findings
 from tests.cib.schema.relaxng import relax_ng
 from tests.outside import SCHEDULER_CASES, needs_scheduler_cases
 

@@ -10,7 +10,7 @@ from lxml import etree
 from pcsx.cib.changes.patch import diff
 from pcsx.cib.changes.replica import Change, Replica
 from pcsx.cib.document import Cib
-from pcsx.cib.schema import new_shape_findings
+from pcsx.cib.schema.shape import new_shape_findings
 from pcsx.cib.validation.configuration import new_findings
 from pcsx.cib.validation.leader_checks import CHECKS
 from pcsx.cib.validation.touched import touched_children

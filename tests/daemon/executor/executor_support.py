@@ -12,10 +12,10 @@ from pcsx.agents.metadata import AgentDescription
 from pcsx.agents.types import Exit
 from pcsx.daemon.effects import Kill, Spawn
 from pcsx.daemon.events import ChildExited
-from pcsx.daemon.executor.executor import (
+from pcsx.daemon.executor.executor import Executor
+from pcsx.daemon.executor.port import (
     AgentCallEnded,
     ExecuteOrder,
-    Executor,
     ExecutorEffect,
     ExecutorEvent,
     OperationReport,

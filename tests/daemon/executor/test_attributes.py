@@ -74,7 +74,6 @@ def test_a_writer_reads_what_it_wrote_though_it_is_held():
     attributes.step(Update(1, "y", None, 60_000), at(0))
     assert merged({"y": "2", "z": "3"}, attributes, 1) == {"x": "1", "z": "3"}
     assert merged({"y": "2"}, attributes, 2) == {"y": "2"}
-    assert attributes.held(1, "x") == "1" and attributes.held(2, "x") is None
 
 
 @pytest.mark.parametrize(

@@ -14,13 +14,12 @@ from hypothesis import strategies as st
 from pcsx.agents.metadata import parse_metadata
 from pcsx.agents.types import OperationStatus, StartRecord
 from pcsx.daemon.effects import ForgetStart, Kill, Spawn
-from pcsx.daemon.executor.executor import (
-    AbandonOrders,
+from pcsx.daemon.executor.executor import Executor
+from pcsx.daemon.executor.port import (
     AllStopped,
     Cancelled,
     DropPendingOrders,
     ExecuteOrder,
-    Executor,
     ExecutorEffect,
     Notified,
     OperationReport,
@@ -393,20 +392,19 @@ def test_a_fence_device_that_fails_is_tried_twice_within_its_limit():
     assert rig.executor.devices == ()
 
 
-def test_abandon_refuses_what_waits_and_kills_what_runs_but_stops():
+def test_stop_all_refuses_what_waits_and_kills_what_runs_but_stops():
     rig = Rig()
     rig.obey("start", "s")
     waiting = rig.obey("promote", "s")
     rig.obey("stop", "t")
     rig.monitored(resource="m")
     delayed = rig.obey("start", "d", meta=(("start_delay", "5000"),))
-    rig.step(AbandonOrders("quorum is lost"))
-    assert rig.effects == [
+    rig.step(StopAll("quorum is lost"))
+    assert [effect for effect in rig.effects if isinstance(effect, OrderRefused | Kill)] == [
         OrderRefused(waiting, "quorum is lost"),
         Kill(1),
         OrderRefused(delayed, "quorum is lost"),
     ]
-    assert rig.executor.deadline_ms is None
 
 
 def test_stop_all_stops_the_last_started_first_and_tells_what_would_not():
@@ -508,13 +506,10 @@ def test_monitor_of_a_virtual_machine_fails_only_at_its_second_timeout():
     assert timed_out(rig, 3) == 2
 
 
-def test_running_operation_is_shown_with_its_age():
+def test_running_and_waiting_operations_are_in_flight():
     rig = Rig()
-    rig.obey("start")
-    rig.obey("notify")
-    rig.ms += 400
-    seen = [(f.resource, f.task, f.age_ms, f.waiting) for f in rig.executor.in_flight(rig.now)]
-    assert seen == [("r", "start", 400, False), ("r", "notify", 400, True)]
+    orders = [rig.obey("start"), rig.obey("notify")]
+    assert rig.executor.in_flight == orders
     assert not rig.executor.idle
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pcsx.daemon.effects import Spawn
-from pcsx.daemon.executor.executor import AllStopped, OrderRefused, Resume, StopAll
+from pcsx.daemon.executor.port import AllStopped, OrderRefused, Resume, StopAll
 from tests.daemon.executor.executor_support import AGENT, Rig
 
 VIP = ("ocf", "heartbeat", "IPaddr2")

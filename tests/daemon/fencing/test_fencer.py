@@ -316,18 +316,23 @@ def test_what_was_once_said_does_not_make_anybody_give_a_device_up():
     assert rig.fencer.known.candidates("b") == ("d",)
 
 
+def reaches_b(rig: Rig) -> bool | None:
+    known = rig.fencer.known
+    return known.current_reach(known.devices.devices[0], "b", rig.now)
+
+
 def test_a_list_is_not_believed_for_a_device_that_was_changed():
     rig = Rig(device("d", hosts=""))
     rig.step(AskDevices("b"))
     rig.end(0, stdout=b"b\n")
-    assert rig.fencer.known.can_fence("b", rig.now).can is True
+    assert reaches_b(rig) is True
     rig.fencer.known.devices = Devices((device("d", hosts="", ip="other"),))
-    assert rig.fencer.known.can_fence("b", rig.now).can is None
+    assert reaches_b(rig) is None
 
 
 def test_device_without_a_target_parameter_or_a_host_list_fences_no_node():
     rig = Rig(device("d", hosts=""), metadata=agent("off", "on", "status", plug=""))
-    assert rig.fencer.known.can_fence("b", rig.now).can is False
+    assert reaches_b(rig) is False
 
 
 def test_without_metadata_only_a_list_is_believed():
@@ -341,17 +346,7 @@ def test_without_metadata_only_a_list_is_believed():
 @pytest.mark.parametrize(("check", "can"), [("none", True), ("nonsense", False)])
 def test_the_user_may_say_how_to_check(check: str, can: bool):
     rig = Rig(device("d", hosts="", pcmk_host_check=check))
-    assert rig.fencer.known.can_fence("b", rig.now).can is can
-
-
-def test_can_fence_says_what_must_be_asked_first():
-    rig = Rig(device("d", hosts="c"), device("e", hosts=""))
-    answer = rig.fencer.known.can_fence("b", rig.now)
-    assert (answer.can, answer.devices, answer.needs) == (None, (), ("e",))
-    rig.step(AskDevices("b"))
-    rig.end(0, stdout=b"b\n")
-    answer = rig.fencer.known.can_fence("b", rig.now)
-    assert (answer.can, answer.devices, answer.needs) == (True, ("e",), ())
+    assert reaches_b(rig) is can
 
 
 def test_a_list_that_is_being_asked_for_is_not_asked_for_twice():

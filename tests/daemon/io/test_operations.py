@@ -14,11 +14,11 @@ from pcsx.agents.invoke import Host
 from pcsx.agents.types import Exit
 from pcsx.daemon.effects import Kill, Spawn
 from pcsx.daemon.events import ChildExited
-from pcsx.daemon.executor.executor import (
+from pcsx.daemon.executor.executor import Executor
+from pcsx.daemon.executor.port import (
     AllStopped,
     Cancelled,
     ExecuteOrder,
-    Executor,
     ExecutorEvent,
     OperationReport,
     StopAll,

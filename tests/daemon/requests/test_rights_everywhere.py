@@ -180,7 +180,7 @@ def test_a_remote_node_is_not_a_member_even_without_access_lists():
         assert code_of(asked(cluster, 3, request)) == DENIED, request
     assert code_of(tool(cluster, 3, ROOT, "crm_attribute -n batch-limit -v 3")) == DENIED
     assert code_of(tool(cluster, 3, ROOT, "attrd_updater -n pingd -B 1 -d 5s")) == 0
-    report = encode_message(messages.StopRequested(1))
+    report = encode_message(messages.NodeReleased(1))
     cluster._perform(remote, remote.node._report({"told": [report]}))
     cluster.run(5000)
     assert len(cluster.quorate()) == 2 and cluster.online("n3")

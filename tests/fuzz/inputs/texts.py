@@ -16,12 +16,14 @@ from pcsx.cib.edit import moves
 from pcsx.cib.edit import rules as rule_words
 from pcsx.cib.editable import unseal
 from pcsx.cib.evaluate import RuleContext, moment_of, passes
-from pcsx.cib.objects import Document
+from pcsx.cib.objects.document import Document
 from pcsx.cib.objects.rules import Rule
 from pcsx.cib.properties.next_rule_change import next_change
 from pcsx.cib.security.xpaths import BadXPath, select
 from pcsx.errors import PcsxError
-from pcsx.shell.crm import Workspace, read, show
+from pcsx.shell.crm.printing import show
+from pcsx.shell.crm.reading import read
+from pcsx.shell.crm.workspace import Workspace
 from pcsx.text.patterns import BadPattern, Pattern
 from tests.cib.security.xpaths_support import cib_of
 from tests.fuzz.input_support import CRM, NODES

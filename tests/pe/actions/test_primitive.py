@@ -1,5 +1,6 @@
 from pcsx.pe.actions.make import ensure_action
-from pcsx.pe.actions.primitive import NEXT_ROLE, unassign
+from pcsx.pe.actions.primitive import NEXT_ROLE
+from pcsx.pe.assign.nodes import unassign
 from pcsx.pe.flags import OPTIONAL, RUNNABLE
 from pcsx.pe.model import Role
 

@@ -6,7 +6,7 @@ from dataclasses import replace
 from datetime import UTC, datetime
 
 from pcsx.cib.document import Cib
-from pcsx.cib.objects import Document
+from pcsx.cib.objects.document import Document
 from pcsx.pe.assign import bundle, clone, group, primitive
 from pcsx.pe.assign.colocated import link
 from pcsx.pe.model import (

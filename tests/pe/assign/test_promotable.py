@@ -25,7 +25,8 @@ from pcsx.pe.model import (
     TicketEffect,
 )
 from pcsx.pe.reasons import Why
-from pcsx.pe.scores import INFINITY, NEVER
+from pcsx.pe.scores import NEVER
+from pcsx.values import INFINITY
 from tests.pe.assign.build import add_clone, add_primitive, cluster, colocate, node_of, scores_of
 
 

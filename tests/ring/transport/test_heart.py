@@ -14,10 +14,8 @@ from pcsx.ring.config import PROFILES, Address, RingConfig, next_lineage
 from pcsx.ring.transport.death_notice import panic_key, seal_panic_notice
 from pcsx.ring.transport.first_trust import public_of
 from pcsx.ring.transport.frames import (
-    AcceptPeer,
     Armed,
     AskStats,
-    BeatHeard,
     Boot,
     Doubt,
     Farewell,
@@ -29,9 +27,7 @@ from pcsx.ring.transport.frames import (
     Reach,
     ReachReason,
     RefusedByPeer,
-    RefusePeer,
     Rows,
-    SetBeatPayload,
     Transmit,
     Unconfigure,
     Watch,
@@ -121,21 +117,10 @@ def test_the_same_seed_gives_the_same_packets_and_frames() -> None:
 
 def test_a_quiet_cluster_sends_no_frames_to_the_brain() -> None:
     network = settled(3)
-    for node in network.sites:
-        network.tell(node, SetBeatPayload(b"term 4"))
     network.run(2000)
     forget(network)
     network.run(60_000)
     assert all(site.reported == [] for site in network.sites.values())
-
-
-def test_changed_beat_payload_is_reported_once_by_each_peer() -> None:
-    network = settled(3)
-    forget(network)
-    network.tell(2, SetBeatPayload(b"lease 9"))
-    network.run(1000)
-    heard = [frame for _, frame in network.reported(1, BeatHeard)]
-    assert heard == [BeatHeard(2, network.sites[2].boot, b"lease 9")]
 
 
 @pytest.mark.parametrize("node", [1, 3])
@@ -888,20 +873,6 @@ def test_a_node_that_is_missing_in_an_old_configuration_is_not_told_that_it_was_
     assert network.states(1, 3)[-1].reach is Reach.UP
 
 
-def test_verdict_is_reported_once_until_withdrawn() -> None:
-    network = settled(2)
-    network.tell(1, RefusePeer(2, "EXCLUDED", "no path n2<->n3 link0"))
-    network.run(20_000)
-    assert [t for _, t in network.reported(2, RefusedByPeer)] == [
-        RefusedByPeer(1, "EXCLUDED", "no path n2<->n3 link0")
-    ]
-    network.tell(1, AcceptPeer(2))
-    network.run(5000)
-    network.tell(1, RefusePeer(2, "EXCLUDED", "no path n2<->n3 link0"))
-    network.run(100)
-    assert len(network.reported(2, RefusedByPeer)) == 2
-
-
 def test_the_profile_can_be_changed_while_it_runs() -> None:
     network = settled(3)
     forget(network)
@@ -971,7 +942,7 @@ def test_only_beats_without_news_are_marked_quiet() -> None:
     network.record = True
     network.run(1000)
     assert set(beats(network, 1)) == {QUIET}
-    network.tell(1, SetBeatPayload(b"term 5"))
+    network.sites[1].heart.ring.beats._last_content = None  # the next heartbeat differs
     network.wire.clear()
     network.run(1000)
     frames = beats(network, 1)
@@ -1010,7 +981,8 @@ def test_news_ends_the_calm_at_once() -> None:
     heart = network.sites[1].heart
     assert heart.deadline_ms is not None
     network.run(heart.deadline_ms + 20 - network.now)
-    network.tell(1, SetBeatPayload(b"term 5"))
+    heart.ring.detector.gossip_beats = 3
+    network.tell(1, Pulse())
     assert heart.deadline_ms - network.now == 80
     assert times_of_beats(network, 1, 2, 350)[:2] == [100, 100]
 

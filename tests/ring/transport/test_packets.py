@@ -12,7 +12,6 @@ from pcsx.ring.transport.packets import (
     WIRE,
     Ask,
     Gossip,
-    Heartbeat,
     pack_beat_head,
     pack_beat_tail,
     unpack_beat,
@@ -23,23 +22,17 @@ HEADS = st.tuples(U8, U8, U16, U32, U64, U64, U32)
 TAILS = st.tuples(U32, U32, U64, U64, U64)
 
 
-@given(HEADS, TAILS, st.binary(max_size=400), st.integers(0, 50))
+@given(HEADS, TAILS, st.integers(0, 50))
 def test_a_heartbeat_in_two_halves_is_read_as_one_with_or_without_padding(
-    head: tuple[int, ...], tail: tuple[int, ...], payload: bytes, padding: int
+    head: tuple[int, ...], tail: tuple[int, ...], padding: int
 ) -> None:
-    plain = pack_beat_head(*head) + pack_beat_tail(*tail, len(payload)) + payload
-    numbers, carried = unpack_beat(plain + bytes(padding))
-    assert carried == payload
-    assert Heartbeat(*numbers) == (*head, *tail, len(payload))
+    plain = pack_beat_head(*head) + pack_beat_tail(*tail)
+    assert unpack_beat(plain + bytes(padding)) == (*head, *tail)
 
 
-@given(st.binary(max_size=BEAT_SIZE + 20))
-def test_garbage_is_malformed_or_within_its_bounds(garbage: bytes) -> None:
-    try:
-        numbers, payload = unpack_beat(garbage)
-    except Malformed:
-        return
-    assert len(payload) == numbers[12] <= len(garbage) - BEAT_SIZE
+def test_truncated_heartbeat_is_malformed() -> None:
+    with pytest.raises(Malformed):
+        unpack_beat(bytes(BEAT_SIZE - 1))
 
 
 @given(st.binary(max_size=80))

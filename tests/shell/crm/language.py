@@ -2,7 +2,9 @@
 
 from pcsx.cib.document import Cib
 from pcsx.cib.editable import Element, from_xml
-from pcsx.shell.crm import Workspace, read, show
+from pcsx.shell.crm.printing import show
+from pcsx.shell.crm.reading import read
+from pcsx.shell.crm.workspace import Workspace
 
 NODES = '<nodes><node id="1" uname="n1"/><node id="2" uname="n2"/></nodes>'
 

@@ -11,8 +11,10 @@ from pcsx.cib.editable import Element, seal, unseal
 from pcsx.cib.validation.configuration import check
 from pcsx.errors import PcsxError, Severity
 from pcsx.shell.core.run import Run
-from pcsx.shell.crm import Workspace, read, show
 from pcsx.shell.crm.lexer import lines
+from pcsx.shell.crm.printing import show
+from pcsx.shell.crm.reading import read
+from pcsx.shell.crm.workspace import Workspace
 from pcsx.shell.editing.level import ConfigureLevel
 from tests.recorded import RECORDED
 from tests.shell.conformance_support import crm_verify

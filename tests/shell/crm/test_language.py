@@ -6,7 +6,9 @@ from pcsx.cib.document import Cib
 from pcsx.cib.editable import COMMENTS, Element, unseal
 from pcsx.cib.elements import RESOURCES
 from pcsx.errors import Refused
-from pcsx.shell.crm import Workspace, read, show
+from pcsx.shell.crm.printing import show
+from pcsx.shell.crm.reading import read
+from pcsx.shell.crm.workspace import Workspace
 from tests.outside import SCHEDULER_CASES, needs_scheduler_cases
 
 from .language import again, as_printed, empty, one, written

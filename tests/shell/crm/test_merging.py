@@ -6,9 +6,10 @@ import pytest
 
 from pcsx.cib.document import Cib
 from pcsx.cib.editable import unseal
-from pcsx.shell.crm import Workspace, read, show
 from pcsx.shell.crm.merging import merged
-from pcsx.shell.crm.reading import plain_agent
+from pcsx.shell.crm.printing import show
+from pcsx.shell.crm.reading import plain_agent, read
+from pcsx.shell.crm.workspace import Workspace
 from tests.shell.support import EMPTY
 
 BASE = "primitive a D x=1 y=1; primitive b D; primitive c D; primitive d D; group g c d"

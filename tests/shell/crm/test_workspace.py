@@ -4,7 +4,9 @@ import pytest
 
 from pcsx.cib.validation.configuration import check
 from pcsx.errors import Refused
-from pcsx.shell.crm import Workspace, read, show
+from pcsx.shell.crm.printing import show
+from pcsx.shell.crm.reading import read
+from pcsx.shell.crm.workspace import Workspace
 
 from .language import again, as_printed, empty, one, plain_cib, written
 

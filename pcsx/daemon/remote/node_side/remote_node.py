@@ -44,18 +44,18 @@ from pcsx.daemon.effects import (
     TrustStream,
 )
 from pcsx.daemon.executor.agent_metadata import MetadataReader
-from pcsx.daemon.executor.executor import (
+from pcsx.daemon.executor.executor import Executor
+from pcsx.daemon.executor.local_node import LocalEffect, LocalNode, MulticastStatus
+from pcsx.daemon.executor.own_stops import OwnStops, StopDeadline
+from pcsx.daemon.executor.port import (
+    AbortStart,
     AllStopped,
     DropPendingOrders,
     ExecuteOrder,
-    Executor,
     ExecutorEvent,
     Resume,
     StopAll,
 )
-from pcsx.daemon.executor.local_node import LocalEffect, LocalNode, MulticastStatus
-from pcsx.daemon.executor.own_stops import OwnStops, StopDeadline
-from pcsx.daemon.executor.port import AbortStart
 from pcsx.daemon.executor.throttle import THRESHOLD, jobs_at_once
 from pcsx.daemon.executor.unprobed import left_running
 from pcsx.daemon.owners import Owners
