@@ -23,8 +23,10 @@ from pcsx.change.rules import (
     virtual_ips,
 )
 from pcsx.cib.changes.change_reach import may_affect_services
+from pcsx.cib.changes.patch import merge
 from pcsx.cib.document import Cib
 from pcsx.cib.nodes import members
+from pcsx.cib.validation.change_check import check_cib
 from pcsx.errors import Finding, Severity
 from pcsx.services.hazards import find_service_hazards
 from pcsx.services.hetzner import rules as hetzner
@@ -153,8 +155,6 @@ def review_change(change: PendingChange) -> Review:
 
 def review_again(review: Review, present: Cib) -> Review:
     """Return the verdict on the same edit of *present*; raise `Conflict` if they collide."""
-    from pcsx.cib.changes.patch import merge
-
     change = review.change
     return review_change(change._replace(base=present, new=merge(change.base, change.new, present)))
 
@@ -162,7 +162,6 @@ def review_again(review: Review, present: Cib) -> Review:
 def verify_configuration(change: PendingChange) -> list[Finding]:
     """Return the findings on *change*, and then the faults that the configuration already has."""
     from pcsx.change.rules.advice import check_agents
-    from pcsx.cib.validation.change_check import check_cib
 
     review = review_change(change)
     new = review.change.new

@@ -15,6 +15,7 @@ from pcsx import __main__ as pcsx_main
 from pcsx import cli
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import Command, CommandGroup
+from pcsx.shell.invocation.result import BUG
 from tests.shell.support import EMPTY, Shell, shell
 
 __all__ = ["shell"]
@@ -100,7 +101,7 @@ def test_a_bug_of_ours_is_one_line_and_a_report(
 
     monkeypatch.setattr(Run, "cib", broken)
     ran = shell("resource config")
-    assert ran.status == cli.BUG
+    assert ran.status == BUG
     assert ran.err.count("\n") == 1
     report = Path(ran.err.rpartition(" ")[2].strip())
     assert "RuntimeError: boom" in report.read_text()
@@ -124,7 +125,7 @@ def test_no_words_whatever_give_a_traceback(shell: Shell, noun: str, words: list
     shell.path.write_bytes(EMPTY)
     wild = [word for word in words if word not in ("--", "edit")]
     ran = shell.bare("-f", str(shell.path), noun, *wild)
-    assert ran.status != cli.BUG, (ran.err, Path(ran.err.rpartition(" ")[2].strip()).read_text())
+    assert ran.status != BUG, (ran.err, Path(ran.err.rpartition(" ")[2].strip()).read_text())
     assert "Traceback" not in ran.err
 
 

@@ -7,13 +7,19 @@ from typing import Final
 from pcsx.catalog.model import Provides, ServiceAgent, ServiceDescription
 
 
+def debian_cluster(data: str) -> tuple[str, str] | None:
+    """Return the version and name of the database cluster in *data*, if it has Debian's layout."""
+    match = re.fullmatch(r"/var/lib/postgresql/(\d+)/([\w.-]+)/?", data)
+    return (match[1], match[2]) if match else None
+
+
 def find_units_of(data: str, config: str) -> tuple[str, ...]:
     """Return the packaged unit that starts a server with the files *data* and *config*, if any."""
     # Debian's units are named after the configuration, and the others after the data.
     if debian := re.fullmatch(r"/etc/postgresql/(\d+)/([\w.-]+)/postgresql\.conf", config):
         return (f"postgresql@{debian[1]}-{debian[2]}",)
-    if debian := re.fullmatch(r"/var/lib/postgresql/(\d+)/([\w.-]+)/?", data):
-        return (f"postgresql@{debian[1]}-{debian[2]}",)
+    if cluster := debian_cluster(data):
+        return ("postgresql@{}-{}".format(*cluster),)
     if rpm := re.fullmatch(r"/var/lib/pgsql/(?:(\d+)/)?data/?", data):
         return (f"postgresql-{rpm[1]}" if rpm[1] else "postgresql",)
     return ()

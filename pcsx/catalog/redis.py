@@ -7,7 +7,7 @@ from typing import Final
 from pcsx.catalog.model import Provides, ServiceAgent, ServiceDescription
 
 
-def _find_units(params: Mapping[str, str]) -> tuple[str, ...]:
+def find_redis_units(params: Mapping[str, str]) -> tuple[str, ...]:
     """Return the units of Debian and of the other distributions that read the same file."""
     config = params.get("config") or "/etc/redis/redis.conf"
     if main := re.fullmatch(r"/etc/(?:redis/|valkey/)?(redis|valkey)\.conf", config):
@@ -25,7 +25,7 @@ SERVICE: Final = ServiceDescription(
             port=6379,
             provides=Provides.DATA,
             is_found_by_id=False,
-            find_packaged_units=_find_units,
+            find_packaged_units=find_redis_units,
             related_types="redis|valkey",
             program="agent/__main__.py",
             is_killable=True,
@@ -40,7 +40,7 @@ SERVICE: Final = ServiceDescription(
             port=6379,
             provides=Provides.DATA,
             is_found_by_id=False,
-            find_packaged_units=_find_units,
+            find_packaged_units=find_redis_units,
             has_adapter=True,
         ),
     ),

@@ -13,6 +13,7 @@ from pcsx.change.facts import PendingChange
 from pcsx.change.intent import Intent, Origin
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import checks, nodes
+from pcsx.cib.edit.resources import set_meta
 from pcsx.cib.edit.tree import Element, value_of
 from pcsx.cib.elements import RESOURCES
 from pcsx.cib.nodes import members
@@ -211,8 +212,6 @@ def _inherit_holds(change: PendingChange, notes: list[Finding]) -> Cib:
     Otherwise, ungrouping would start an application that someone is working on, possibly on a node
     without its file system. A file that replaces the configuration says itself what is disabled.
     """
-    from pcsx.cib.edit.resources import set_meta
-
     new = change.new
     is_edit = Intent.REPLACES not in change.intent
     after = {item.get("id", ""): item for item in new.tree.iterfind(".//resources//primitive")}

@@ -48,6 +48,7 @@ from pcsx.pe.recovery.virtual_machines import is_guest, reboot_time_ms
 from pcsx.pe.transition import REPORTED
 from pcsx.protocol import Cleanup, FailResource, GetCib, GetStatus, NextChange, Tool
 from pcsx.system.files import write_atomically
+from pcsx.system.polling import wait_until
 from pcsx.system.unhealthy_ports import explain_unhealthy_port
 
 ALIVE_S: Final = 5.0
@@ -170,10 +171,8 @@ class Checker:
     def _publish_first_results(self) -> None:
         """Run the network checks before the agent's start returns, because services wait for it."""
         self._sync_threads()
-        until_s = time.monotonic() + ALIVE_S
         verdicts = [thread.verdict for task, thread in self._threads.items() if not task.service]
-        while not all(verdict.result for verdict in verdicts) and time.monotonic() < until_s:
-            time.sleep(LOCK_WAIT_S)
+        wait_until(lambda: all(verdict.result for verdict in verdicts), ALIVE_S, LOCK_WAIT_S)
         self._publish()
 
     def delete_results(self) -> None:

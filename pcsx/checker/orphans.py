@@ -21,6 +21,7 @@ from typing import Final
 from pcsx.checker.lookup import Resolver
 from pcsx.system.own_address import own_address
 from pcsx.system.process_state import (
+    list_open_files,
     parent_of,
 )
 
@@ -121,12 +122,7 @@ class Workers:
 
 
 def _holds_any(pid: int, sockets: Mapping[str, _Address]) -> bool:
-    with contextlib.suppress(OSError):
-        for descriptor in Path(f"/proc/{pid}/fd").iterdir():
-            with contextlib.suppress(OSError):
-                if os.readlink(descriptor) in sockets:
-                    return True
-    return False
+    return any(target in sockets for target in list_open_files(pid))
 
 
 def _listening_at(port: int) -> dict[str, _Address]:

@@ -263,10 +263,10 @@ class Cib:
         if not sections or tree.nsmap:
             yield canonical(self.tree)
             return
-        yield _canonical_start_tag(_without_children(tree) if self._root is tree else self._root)
+        yield canonical_start_tag(self._root)
         for child in tree:
             if child.tag == "configuration":
-                yield _canonical_start_tag(_without_children(child))
+                yield canonical_start_tag(child)
                 yield from sections.values()
                 yield b"</configuration>"
             else:
@@ -298,7 +298,7 @@ class Cib:
         """
         if not self.sections or self._base.nsmap:
             return self.edited(change, touches=())
-        root = _without_children(self._root)
+        root = without_children(self._root)
         _apply_rewrite(change, root)
         return self._share_tree(root, self._overrides, self.sections)
 
@@ -333,7 +333,7 @@ class Cib:
     ) -> Cib:
         """Return a CIB that shares this tree, but has the attributes of *root*, and *overrides*."""
         cib = Cib(self._base)
-        cib._root = _without_children(root) if root is self._base else root
+        cib._root = without_children(root) if root is self._base else root
         cib._overrides = overrides
         cib._sections = sections
         cib._places = self._places
@@ -459,17 +459,17 @@ def _serialize_pieces(
         yield _serialize(base)
         return
 
-    yield _start_tag(root)
+    yield start_tag(root)
     for part in base:
         if part.tag != "configuration" or part.nsmap or not len(part):
             yield _serialize(part)
             continue
-        yield _start_tag(part)
+        yield start_tag(part)
         for section in part:
             if section.nsmap or not len(section):
                 yield _serialize(section)
                 continue
-            yield _start_tag(section)
+            yield start_tag(section)
             for child in section:
                 yield _serialize(replacements.get(child, child))
             yield b"</%s>" % str(section.tag).encode()
@@ -481,9 +481,9 @@ def _serialize(element: etree._Element) -> bytes:
     return etree.tostring(element, encoding="UTF-8", with_tail=False)
 
 
-def _start_tag(element: etree._Element) -> bytes:
+def start_tag(element: etree._Element) -> bytes:
     """Return the start tag of *element*, with its attributes in their order."""
-    bare = _without_children(element)
+    bare = without_children(element)
     bare.text = ""
     return _serialize(bare).removesuffix(b"</%s>" % str(element.tag).encode())
 
@@ -498,12 +498,12 @@ def canonical(tree: etree._Element) -> bytes:
         ) from None
 
 
-def _canonical_start_tag(bare: etree._Element) -> bytes:
-    """Return the canonical start tag of an element without children."""
-    return canonical(bare).removesuffix(b"</%s>" % str(bare.tag).encode())
+def canonical_start_tag(element: etree._Element) -> bytes:
+    """Return the start tag of *element*, with its attributes sorted."""
+    return canonical(without_children(element)).removesuffix(b"</%s>" % str(element.tag).encode())
 
 
-def _without_children(element: etree._Element) -> etree._Element:
+def without_children(element: etree._Element) -> etree._Element:
     """Return a copy of *element* without its children."""
     bare = etree.Element(element.tag)
     bare.attrib.update(element.attrib)

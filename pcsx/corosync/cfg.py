@@ -13,7 +13,13 @@ from typing import Final
 
 from pcsx.corosync.facts import ClusterFacts, NodeFact
 from pcsx.corosync.processes import ProcessGroups
-from pcsx.corosync.service import CallDaemon, SendEvent, SendResponse, ServiceEffect
+from pcsx.corosync.service import (
+    CallDaemon,
+    CorosyncService,
+    SendEvent,
+    SendResponse,
+    ServiceEffect,
+)
 from pcsx.corosync.wire import (
     REQUEST_HEADER_SIZE,
     RESPONSE_HEADER_SIZE,
@@ -71,7 +77,7 @@ class _Response(IntEnum):
     NODESTATUSGET = 16
 
 
-class CfgService:
+class CfgService(CorosyncService):
     """Handles the requests of libcfg's clients."""
 
     def __init__(self, me: int, groups: ProcessGroups) -> None:
@@ -80,10 +86,6 @@ class CfgService:
         self._trackers: set[int] = set()
         self._pending_shutdown: tuple[int, set[int]] | None = None
         """The connection that asked for a shutdown, and the trackers that have not answered."""
-
-    def opened(self, connection: int, pid: int) -> list[ServiceEffect]:
-        """Accept a new connection."""
-        return []
 
     def closed(self, connection: int) -> list[ServiceEffect]:
         """Remove a connection; a shutdown no longer waits for its answer."""

@@ -13,7 +13,7 @@ from typing import Final
 
 from pcsx.common.lean import dataclass
 from pcsx.corosync.facts import ClusterFacts
-from pcsx.corosync.service import SendEvent, SendResponse, ServiceEffect
+from pcsx.corosync.service import CorosyncService, SendEvent, SendResponse, ServiceEffect
 from pcsx.corosync.wire import (
     REQUEST_HEADER_SIZE,
     CsError,
@@ -104,7 +104,7 @@ class _Tracker:
     user_data: int
 
 
-class CmapService:
+class CmapService(CorosyncService):
     """Handles the requests of libcmap's clients: reads, writes, iterators and change tracking."""
 
     def __init__(self, me: int) -> None:
@@ -116,10 +116,6 @@ class CmapService:
         self._trackers: dict[int, _Tracker] = {}
         self._iterations: dict[int, tuple[int, list[str]]] = {}
         self._last_handle = 0
-
-    def opened(self, connection: int, pid: int) -> list[ServiceEffect]:
-        """Accept a new connection."""
-        return []
 
     def closed(self, connection: int) -> list[ServiceEffect]:
         """Remove a connection with its iterations and subscriptions."""

@@ -24,7 +24,7 @@ from pcsx.corosync.processes import (
     ProcessEffect,
     ProcessGroups,
 )
-from pcsx.corosync.service import SendEvent, SendResponse, ServiceEffect
+from pcsx.corosync.service import CorosyncService, SendEvent, SendResponse, ServiceEffect
 from pcsx.corosync.wire import (
     REQUEST_HEADER_SIZE,
     CsError,
@@ -118,7 +118,7 @@ _Route = tuple[int, bytes, int, int, tuple[int, ...]]
 """A message's payload offset, group, node and pid, and the connections that receive it."""
 
 
-class CpgService:
+class CpgService(CorosyncService):
     """Handles the requests of libcpg's clients, and builds the events for each of them."""
 
     def __init__(self, groups: ProcessGroups) -> None:

@@ -12,7 +12,13 @@ from typing import Final
 
 from pcsx.common.lean import dataclass
 from pcsx.corosync.facts import ClusterFacts
-from pcsx.corosync.service import CallDaemon, SendEvent, SendResponse, ServiceEffect
+from pcsx.corosync.service import (
+    CallDaemon,
+    CorosyncService,
+    SendEvent,
+    SendResponse,
+    ServiceEffect,
+)
 from pcsx.corosync.wire import (
     REQUEST_HEADER_SIZE,
     CsError,
@@ -108,17 +114,13 @@ class _Tracker:
     context: int = 0
 
 
-class QuorumService:
+class QuorumService(CorosyncService):
     """Handles the requests of libquorum's clients: whether this node's partition has quorum."""
 
     def __init__(self, me: int) -> None:
         self.facts = ClusterFacts(me)
         self._trackers: dict[int, _Tracker] = {}
         self._api_model_by_connection: dict[int, int] = {}
-
-    def opened(self, connection: int, pid: int) -> list[ServiceEffect]:
-        """Accept a new connection."""
-        return []
 
     def closed(self, connection: int) -> list[ServiceEffect]:
         """Remove a connection."""
@@ -212,16 +214,12 @@ class QuorumService:
         return [SendEvent(connection, nodelist_event), SendEvent(connection, quorum_event)]
 
 
-class VotequorumService:
+class VotequorumService(CorosyncService):
     """Handles the requests of libvotequorum's clients. The witness appears as a quorum device."""
 
     def __init__(self, me: int) -> None:
         self.facts = ClusterFacts(me)
         self._trackers: dict[int, _Tracker] = {}
-
-    def opened(self, connection: int, pid: int) -> list[ServiceEffect]:
-        """Accept a new connection."""
-        return []
 
     def closed(self, connection: int) -> list[ServiceEffect]:
         """Remove a connection."""

@@ -5,8 +5,8 @@ A service does no I/O. It returns effects, which `bridge.py` carries out.
 
 from __future__ import annotations
 
+from abc import ABC, abstractmethod
 from collections.abc import Sequence
-from typing import Protocol
 
 from pcsx.common.lean import dataclass
 from pcsx.corosync.processes import ProcessEffect
@@ -40,17 +40,17 @@ class CallDaemon:
 ServiceEffect = SendResponse | SendEvent | CallDaemon | ProcessEffect
 
 
-class CorosyncService(Protocol):
+class CorosyncService(ABC):
     """One of Corosync's services, as a state machine."""
 
     def opened(self, connection: int, pid: int) -> list[ServiceEffect]:
         """Accept a new connection of the process *pid*."""
-        ...
+        return []
 
+    @abstractmethod
     def request(self, connection: int, message: bytes) -> Sequence[ServiceEffect]:
         """Handle a request; raises `MalformedRequest` if it is too short."""
-        ...
 
+    @abstractmethod
     def closed(self, connection: int) -> list[ServiceEffect]:
         """Handle a closed connection."""
-        ...

@@ -24,17 +24,18 @@ from typing import TYPE_CHECKING
 
 from pcsx import __version__
 from pcsx.agents.invoke import Host
-from pcsx.daemon.io import journal, process_groups
+from pcsx.daemon.io import journal, panic, process_groups
 from pcsx.daemon.io.fips_mode import usable_suites
 from pcsx.daemon.io.heart import HeartSettings, run_heart
 from pcsx.daemon.io.state import REPAIR_HINT, StateDirectory
 from pcsx.daemon.io.supervisor import ProcessGroupNames, supervise
 from pcsx.daemon.settings import Settings, read_settings
-from pcsx.errors import PcsxError
+from pcsx.errors import Failed, PcsxError
 from pcsx.ring.cipher_suites import CipherSuite
 from pcsx.ring.port import Priority
 from pcsx.system.fencing_hardware import TEST_WATCHDOG_VARIABLE, hardware_root
 from pcsx.system.own_address import require_possible_address
+from pcsx.system.watchdog import allow_reset
 from pcsx.text.saved_text import text_of
 
 if TYPE_CHECKING:
@@ -107,8 +108,6 @@ def load_settings(config: str | None, options: dict[str, str]) -> Settings:
     except OSError as error:
         # Only the default file is optional.
         if config is not None or not isinstance(error, FileNotFoundError | PermissionError):
-            from pcsx.errors import Failed
-
             raise Failed(f"{path}: {error.strerror}") from error
     return read_settings(text, os.environ, options, hostname=socket.gethostname(), source=path)
 
@@ -174,9 +173,6 @@ def report_panic(path: str | None, config: str | None, *, force: bool) -> tuple[
 
     Raise `Failed` outside of a crash kernel, unless *force*, and if no packets were stored.
     """
-    from pcsx.daemon.io import panic
-    from pcsx.errors import Failed
-
     path = path or load_settings(config, {}).panic_file
     if not path:
         raise Failed(
@@ -218,7 +214,6 @@ def run_brain(
     from pcsx.daemon.remote.node_side.remote_node import RemoteNode
     from pcsx.status.build import state_of
     from pcsx.system.priority import raise_priority, raise_session_priority
-    from pcsx.system.watchdog import allow_reset
 
     # Later garbage collections skip what is loaded by now, which keeps their pauses short.
     gc.collect()
@@ -428,7 +423,6 @@ def witness_main(arguments: list[str], acts: Callable[[str], bool] = lambda _wha
 
 def _run_witness_command(options: argparse.Namespace) -> int:
     from pcsx.daemon.io import preload, witness, witness_commands  # noqa: F401
-    from pcsx.errors import Failed
 
     suites = usable_suites()
     if not 0 < options.port < 65536:

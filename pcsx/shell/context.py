@@ -11,17 +11,17 @@ import sys
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final, Protocol
+from typing import TYPE_CHECKING, Final
 
 from pcsx.change.intent import Intent
 from pcsx.errors import Failed, Finding, Refused, Severity, clipped
+from pcsx.shell.sources.source import Source
 from pcsx.text.plain_text import command_line, printable
 from pcsx.text.redact import redacted, redacted_words
+from pcsx.values import parse_duration_ms
 
 if TYPE_CHECKING:
-    from pcsx.cib.changes.replica import Change
-    from pcsx.cib.document import Cib, Version
-    from pcsx.protocol import ReplyT, Request
+    from pcsx.cib.document import Cib
     from pcsx.replies import ProgressMessage
     from pcsx.shell.base.envelope_model import PacemakerOrigin
     from pcsx.shell.base.progress import WaitingLine
@@ -38,53 +38,6 @@ Given = dict[str, str | bool]
 
 Admit = Callable[["CommandContext"], None]
 """A hook that is called before a command runs, and raises to reject it."""
-
-
-class Source(Protocol):
-    """Where the configuration is read from and committed to: the running cluster or a file."""
-
-    live: bool
-    old_schema: str
-    """The original schema if the file was written for Pacemaker 1 and converted on reading."""
-    doubt: str
-    """Why the configuration that was last read may be out of date; empty if it is current."""
-
-    def cib(self) -> Cib:
-        """Return the configuration, even if it may be out of date."""
-
-    def newest(self) -> Cib:
-        """Return the configuration with all acknowledged changes, or raise `NoQuorum`."""
-
-    def commit(
-        self,
-        base: Cib,
-        new: Cib,
-        command: str,
-        *,
-        force: tuple[str, ...] = (),
-        confirm_s: float | None = None,
-        exact: bool = False,
-    ) -> Version:
-        """Replace the configuration *base* with *new*, keeping concurrent changes of others.
-
-        With *confirm_s*, the change is undone after that many seconds unless it is confirmed. With
-        *exact*, a running cluster raises `Conflict` if anything else has changed since *base*.
-        """
-
-    def begin_command(self) -> None:
-        """Start a new command, so that undo treats its changes separately."""
-
-    def hold_changes(self) -> None:
-        """Have the cluster undo this command's unconfirmed changes soon after the command ends."""
-
-    def changes(self) -> list[Change]:
-        """Return the recorded changes, newest last."""
-
-    def settle(self, wait_s: float) -> None:
-        """Wait at most *wait_s* until the cluster has no actions left to run."""
-
-    def call(self, request: Request[ReplyT], timeout_s: float | None = None) -> ReplyT:
-        """Return the daemon's answer to *request*; wait at most *timeout_s* for each part of it."""
 
 
 class CommandContext:
@@ -455,8 +408,6 @@ def _is_idempotent() -> bool:
 def _parse_seconds(text: str) -> float:
     if text.isascii() and text.isdigit():
         return float(text)
-    from pcsx.values import parse_duration_ms
-
     milliseconds = parse_duration_ms(text)
     if milliseconds is None:
         raise Failed(f"'{text}' is not a valid number of seconds to wait")

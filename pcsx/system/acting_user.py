@@ -29,20 +29,24 @@ class ActingUser(NamedTuple):
 def acting_user() -> ActingUser | None:
     """Return the user that `CIB_user` names, or None if the caller keeps its own rights."""
     name = os.environ.get(VARIABLE, "")
-    return None if name in ("", "root", "hacluster") else ActingUser(name, _groups_of(name))
+    return None if name in ("", "root", "hacluster") else ActingUser(name, groups_of(name))
 
 
-def _groups_of(name: str) -> tuple[str, ...]:
-    """Return the groups of the account *name*. A user that exists only in ACLs has none."""
+def groups_of(name: str, gid: int | None = None) -> tuple[str, ...]:
+    """Return the groups of the account *name*, whose primary group is *gid* if that is given.
+
+    A user that exists only in ACLs has none.
+    """
     import grp
     import pwd
 
     try:
-        gids = os.getgrouplist(name, pwd.getpwnam(name).pw_gid)
+        gids = os.getgrouplist(name, pwd.getpwnam(name).pw_gid if gid is None else gid)
     except (KeyError, ValueError):
         return ()
+
     groups = []
-    for gid in sorted(set(gids)):
+    for number in sorted(set(gids)):
         with contextlib.suppress(KeyError):
-            groups.append(grp.getgrgid(gid).gr_name)
+            groups.append(grp.getgrgid(number).gr_name)
     return tuple(groups)

@@ -10,6 +10,7 @@ from typing import Final, NamedTuple
 
 from pcsx.common.fencing_hardware import FencingHardware, WatchdogSearch
 from pcsx.system.files import write_atomically
+from pcsx.system.process_state import list_open_files
 from pcsx.system.watchdog import (
     INITIAL_PID_NAMESPACE,
     IPMI,
@@ -239,17 +240,9 @@ def _is_busy(device: _Device, armed_path: str) -> bool:
 def _find_holder(device: _Device) -> str:
     """Return the name of a process that has *device* open, or ""."""
     for pid in filter(str.isdigit, os.listdir("/proc")):
-        if any(path in device.paths for path in _list_open_files(pid)):
+        if any(path in device.paths for path in list_open_files(pid)):
             return _read(Path("/proc", pid, "comm"))
     return ""
-
-
-def _list_open_files(pid: str) -> Iterator[str]:
-    # Processes exit, and close files, while they are being read.
-    with contextlib.suppress(OSError):
-        for number in os.listdir(f"/proc/{pid}/fd"):
-            with contextlib.suppress(OSError):
-                yield os.readlink(f"/proc/{pid}/fd/{number}")
 
 
 def _list_devices(root: Path) -> list[_Device]:

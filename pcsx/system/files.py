@@ -1,4 +1,4 @@
-"""Replace files atomically, and flush them to disk.
+"""Replace files atomically, flush them to disk, and lock them.
 
 The bundled agents import this module at every action, so its own imports must stay cheap.
 """
@@ -6,6 +6,7 @@ The bundled agents import this module at every action, so its own imports must s
 from __future__ import annotations
 
 import contextlib
+import fcntl
 import os
 
 
@@ -73,3 +74,12 @@ def sync_file_system(path: str | os.PathLike[str]) -> None:
             raise OSError(number, os.strerror(number), path)
     finally:
         os.close(descriptor)
+
+
+def try_lock(descriptor: int) -> bool:
+    """Lock an open file until it is closed. Return False if it is already locked."""
+    try:
+        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except BlockingIOError:
+        return False
+    return True

@@ -1,4 +1,4 @@
-"""Read the state of processes from `/proc/PID/stat`. This never waits for one that is blocked.
+"""Read the state of processes from `/proc`, and signal them. This never waits for a blocked one.
 
 The bundled agents import this module at every action, so its own imports must stay cheap.
 """
@@ -6,7 +6,8 @@ The bundled agents import this module at every action, so its own imports must s
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from typing import Final, NamedTuple
 
 _PF_EXITING: Final = 4
@@ -89,3 +90,19 @@ def list_processes(*, with_zombies: bool = False) -> Iterator[ProcessState]:
         process = read_process(pid)
         if process is not None and (with_zombies or process.is_alive):
             yield process
+
+
+def list_open_files(pid: int | str) -> Iterator[str]:
+    """Yield what each descriptor of a process refers to, such as a path or `socket:[INODE]`."""
+    # Processes exit, and close files, while they are being read.
+    with suppress(OSError):
+        for number in sorted(os.listdir(f"/proc/{pid}/fd"), key=int):
+            with suppress(OSError):
+                yield os.readlink(f"/proc/{pid}/fd/{number}")
+
+
+def send_signal(pids: Iterable[int], number: int) -> None:
+    """Send a signal to those of *pids* that still exist."""
+    for pid in pids:
+        with suppress(ProcessLookupError):
+            os.kill(pid, number)

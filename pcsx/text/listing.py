@@ -1,4 +1,4 @@
-"""Formats a list of names for a message."""
+"""Formats lists and counts for a message."""
 
 from __future__ import annotations
 
@@ -15,3 +15,8 @@ def listed(names: Sequence[str], conjunction: str = "and") -> str:
     return (
         f"{', '.join(names[:-1])} {conjunction} {names[-1]}" if len(names) > 1 else "".join(names)
     )
+
+
+def counted(number: int, what: str) -> str:
+    """Return "1 node" or "2 nodes"."""
+    return f"{number} {what}{'' if number == 1 else 's'}"

@@ -8,12 +8,13 @@ from typing import Final
 
 from pcsx.cib.document import Cib
 from pcsx.pe.output.report import instance_counts
+from pcsx.text.listing import counted
 from pcsx.text.plain_text import one_line
 from pcsx.text.redact import masked
 from pcsx.tools.call import Program, ToolCall
 from pcsx.tools.exits import ERROR, ToolError
 from pcsx.tools.fencings import events
-from pcsx.tools.markup import counted, element
+from pcsx.tools.markup import element
 from pcsx.tools.mon.selection import selection
 from pcsx.tools.mon.text import status_text
 from pcsx.tools.mon.view import MonitorView

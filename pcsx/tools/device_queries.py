@@ -9,9 +9,10 @@ from typing import Final
 from pcsx.cib.nodes.fence_reach import SEPARATORS
 from pcsx.pe.read.parameters import params_of
 from pcsx.protocol import RunAgent
+from pcsx.text.listing import counted
 from pcsx.tools.call import ToolCall
 from pcsx.tools.exits import ERROR, NO_SUCH, ToolError
-from pcsx.tools.markup import counted, item_list
+from pcsx.tools.markup import item_list
 from pcsx.tools.port import ToolResult, shown
 from pcsx.values import parse_duration_ms
 

@@ -8,9 +8,9 @@ from typing import Any, Final
 
 from pcsx.cib.evaluate import later_by, moment_of
 from pcsx.cib.objects.rules import Duration
+from pcsx.text.listing import counted
 from pcsx.tools.call import Program, ToolCall
 from pcsx.tools.exits import ERROR, INVALID_PARAMETER, OK, ToolError
-from pcsx.tools.markup import counted
 from pcsx.tools.port import ToolResult, shown
 
 _UNITS: Final = ("years", "months", "weeks", "days", "hours", "minutes", "seconds")

@@ -47,8 +47,3 @@ def text_of(lines: Iterable[str]) -> str:
 def time_text(seconds: float) -> str:
     """Return a time as Pacemaker's tools print it, in local time."""
     return f"{datetime.fromtimestamp(seconds).astimezone():{TIME}}"
-
-
-def counted(number: int, what: str) -> str:
-    """Return "1 node" or "2 nodes"."""
-    return f"{number} {what}{'' if number == 1 else 's'}"

@@ -8,11 +8,12 @@ from typing import Final
 
 from pcsx.common.status_model import FencingCase
 from pcsx.protocol import ConfirmFence, Fence, ForgetFences
+from pcsx.text.listing import counted
 from pcsx.tools.call import Program, ToolCall
 from pcsx.tools.device_queries import LIMIT_MS, list_targets, query_device
 from pcsx.tools.exits import NO_OUTPUT, NO_SUCH, OK, ToolError
 from pcsx.tools.fencings import ended_at, event_text, event_xml, events
-from pcsx.tools.markup import counted, element, item_list, joined, time_text
+from pcsx.tools.markup import element, item_list, joined, time_text
 from pcsx.tools.port import ToolResult, shown
 
 

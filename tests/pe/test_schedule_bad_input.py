@@ -14,12 +14,13 @@ from typing import Any, Final
 import pytest
 
 from pcsx.cib.document import Cib
-from pcsx.cli import BUG, run
+from pcsx.cli import run
 from pcsx.pe.assign.preferences import _ColocationWalk
 from pcsx.pe.constraints import after_probes
 from pcsx.pe.model import FollowedPaths
 from pcsx.pe.read.meta import INSTANCES_MAX, REPLICAS_MAX
 from pcsx.pe.schedule import schedule
+from pcsx.shell.invocation.result import BUG
 from tests.pe.small import NOON, clone, group, primitive
 
 _HEAD = (

@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 
 from lxml import etree
 
-from pcsx.cib.document import Cib
+from pcsx.cib.document import Cib, start_tag
 
 _LEVEL: Final = 1
 _HEADER: Final = b"\x78\x01"
@@ -53,10 +53,10 @@ class CibCompressor:
         names = [state.get("uname") for state in root.iterfind(f"status/{_NODE}")]
         if root.nsmap or not len(root) or None in names or len(set(names)) != len(names):
             return zlib.compress(cib.packed(), _LEVEL)
-        pieces = [_compress(_start_tag(root))]
+        pieces = [_compress(start_tag(root))]
         for child in root:
             if child.tag == "status" and len(child):
-                pieces.append(_compress(_start_tag(child)))
+                pieces.append(_compress(start_tag(child)))
                 pieces += [self._compress_node_state(state_element) for state_element in child]
                 pieces.append(_compress(b"</status>"))
             elif child.tag == "configuration":
@@ -82,13 +82,6 @@ def _serialize(element: etree._Element) -> bytes:
     """Return the XML of *element* as in a whole document."""
     text = etree.tostring(element, encoding=_ENCODING, with_tail=False)
     return bytes(text)
-
-
-def _start_tag(element: etree._Element) -> bytes:
-    shallow = etree.Element(element.tag)
-    for name, value in element.items():
-        shallow.set(name, value)
-    return _serialize(shallow).removesuffix(b"/>") + b">"
 
 
 def _compress(text: bytes) -> _Piece:

@@ -9,6 +9,7 @@ from functools import lru_cache
 
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.missing import no_such
+from pcsx.cib.edit.nodes import remote_names
 from pcsx.cib.edit.tree import (
     Element,
     by_id,
@@ -159,15 +160,8 @@ def utilization_of_resources(cib: Cib, id: str = "") -> dict[str, dict[str, str]
 
 def node_names(cib: Cib) -> list[str]:
     """Return the names of all nodes, including remote and guest nodes, in their order."""
-    conf = _conf(cib)
-    names = [str(node.get("uname")) for node in conf.iterfind("nodes/node")]
-    for primitive in conf.iterfind("resources//primitive"):
-        if _agent(primitive) == ("ocf", "pacemaker", "remote"):
-            names.append(str(primitive.get("id")))
-        guest = pairs_of(primitive, "meta_attributes").get("remote-node")
-        if guest:
-            names.append(guest)
-    return list(dict.fromkeys(names))
+    names = [str(node.get("uname")) for node in _conf(cib).iterfind("nodes/node")]
+    return list(dict.fromkeys([*names, *remote_names(cib)]))
 
 
 def tag_members(cib: Cib, id: str) -> list[str] | None:

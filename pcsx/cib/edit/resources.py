@@ -34,6 +34,7 @@ from pcsx.cib.edit.tree import (
 )
 from pcsx.cib.elements import RESOURCES
 from pcsx.common.lean import dataclass
+from pcsx.values import parse_bool
 
 STOPPED: Final = "Stopped"
 
@@ -361,7 +362,6 @@ def _monitors(primitive: Element) -> list[Element]:
 def without_monitor(cib: Cib, ids: Sequence[str]) -> list[str]:
     """Return the primitives of *ids* without an enabled monitor operation."""
     from pcsx.cib.edit.tree import configuration
-    from pcsx.values import parse_bool
 
     conf = configuration(cib.tree)
     unmonitored = []

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Final
 
 from lxml import etree
 
-from pcsx.cib.edit.tree import Element, clean_id, refuse
+from pcsx.cib.edit.tree import Element, all_ids, clean_id, refuse
 from pcsx.common.lean import dataclass
 from pcsx.values import NOT_IN_XML
 
@@ -350,8 +350,6 @@ def rule_element(conf: Element, part: Part, id: str, attributes: dict[str, str])
 
 
 def _reserve_id(conf: Element, taken: set[str], wanted: str) -> str:
-    from pcsx.cib.edit.tree import all_ids
-
     known = all_ids(conf) | taken
     id = wanted
     number = 0

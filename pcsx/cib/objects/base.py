@@ -54,7 +54,7 @@ class XmlObject:
     @classmethod
     def from_xml(cls, element: etree._Element) -> Self:
         """Create the object from *element*. Unknown children are ignored."""
-        attribute_fields, child_fields = _map_fields(cls)
+        attribute_fields, child_fields = cls._map_fields()
         values: dict[str, Any] = {}
 
         unknown: list[tuple[str, str]] = []
@@ -78,26 +78,26 @@ class XmlObject:
 
         return cls(extra=tuple(unknown), **values)
 
+    @classmethod
+    @cache
+    def _map_fields(cls) -> tuple[dict[str, str], dict[str, _ChildField]]:
+        """Return the field for each name of an attribute, and for each tag of a child."""
+        attribute_fields = {}
+        child_fields = {}
+        for item in fields(cls):
+            if "attribute" in item.metadata:
+                name = item.metadata["attribute"] or item.name.rstrip("_").replace("_", "-")
+                attribute_fields[name] = item.name
+            elif "children" in item.metadata:
+                for child in item.metadata["children"]():
+                    child_fields[child.tag] = _ChildField(item.name, child, item.default == ())
+        return attribute_fields, child_fields
+
 
 class _ChildField(NamedTuple):
     name: str
     child_class: type[XmlObject]
     is_repeated: bool
-
-
-@cache
-def _map_fields(cls: type[XmlObject]) -> tuple[dict[str, str], dict[str, _ChildField]]:
-    """Return the field of *cls* for each name of an attribute, and for each tag of a child."""
-    attribute_fields = {}
-    child_fields = {}
-    for item in fields(cls):
-        if "attribute" in item.metadata:
-            name = item.metadata["attribute"] or item.name.rstrip("_").replace("_", "-")
-            attribute_fields[name] = item.name
-        elif "children" in item.metadata:
-            for child in item.metadata["children"]():
-                child_fields[child.tag] = _ChildField(item.name, child, item.default == ())
-    return attribute_fields, child_fields
 
 
 def attributes_of(element: etree._Element) -> dict[str, str]:

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 from datetime import MAXYEAR, UTC, datetime, timedelta
-from typing import Final
+from typing import Any, Final
 
 from pcsx.cib.evaluate import Finder, RuleContext, holds, in_spec, passes
 from pcsx.cib.objects.rules import Condition, DateExpression, DateSpec, Rule
@@ -89,9 +89,10 @@ def _next_spec_boundary(spec: DateSpec, now: datetime) -> datetime | None:
     next_year = day.replace(year=now.year + 1, month=1, day=1)
 
     # If a coarser unit does not match, nothing can change before that unit ends.
-    without_time = dict.fromkeys(("hours", "minutes", "seconds"))
+    date_spec = replace(spec, hours=None, minutes=None, seconds=None)
     for finer, end in zip(_FINER, (next_year, next_month, day + timedelta(days=1)), strict=True):
-        if not in_spec(replace(spec, **dict.fromkeys(finer), **without_time), now):
+        without_finer: Any = dict.fromkeys(finer)
+        if not in_spec(replace(date_spec, **without_finer), now):
             return end
     next_hour = second.replace(minute=0, second=0) + timedelta(hours=1)
     if not in_spec(replace(spec, minutes=None, seconds=None), now):

@@ -99,9 +99,9 @@ def possible_meta_values(owners: Sequence[etree._Element], name: str) -> Iterato
     """Yield the values that the meta attribute *name* may have; "" if it may be unset."""
     for owner in owners:
         is_certain = False
-        for block in map(_resolved, owner.iterchildren("meta_attributes")):
+        for block in map(resolve_reference, owner.iterchildren("meta_attributes")):
             for reference in block.iterchildren("nvpair"):
-                pair = _resolved(reference)
+                pair = resolve_reference(reference)
                 if (reference.get("name") or pair.get("name")) == name:
                     is_certain |= block.find("rule") is None
                     yield pair.get("value", "")
@@ -110,7 +110,7 @@ def possible_meta_values(owners: Sequence[etree._Element], name: str) -> Iterato
     yield ""
 
 
-def _resolved(element: etree._Element) -> etree._Element:
+def resolve_reference(element: etree._Element) -> etree._Element:
     """Return the element that the `id-ref` of *element* refers to, or else *element*."""
     if (id := element.get("id-ref")) is None:
         return element

@@ -19,7 +19,7 @@ from typing import Final, NamedTuple
 from lxml import etree
 
 from pcsx.cib.alerting.bundled_alerts import check_bundled_alerts
-from pcsx.cib.document import SECTIONS, Cib, canonical
+from pcsx.cib.document import SECTIONS, Cib, canonical, canonical_start_tag
 from pcsx.cib.resources.health_checks import check_pairs
 from pcsx.cib.validation import (
     constraint_checks,
@@ -158,15 +158,8 @@ def _split_section(text: bytes) -> tuple[bytes, ...]:
     tag = str(section.tag).encode()
     # The input is canonical, so `tostring` writes canonical text too, and is ten times faster.
     first, *others = (etree.tostring(child, with_tail=False) for child in section)
-    first_piece = first.join((_start_tag(section), b"</%s>" % tag))
+    first_piece = first.join((canonical_start_tag(section), b"</%s>" % tag))
     return first_piece, *(b"<%s>%s</%s>" % (tag, child, tag) for child in others)
-
-
-def _start_tag(section: etree._Element) -> bytes:
-    """Return the start tag of *section*, with its own attributes."""
-    bare = etree.Element(section.tag)
-    bare.attrib.update(section.attrib)
-    return canonical(bare).removesuffix(b"</%s>" % str(section.tag).encode())
 
 
 class _PieceCache:

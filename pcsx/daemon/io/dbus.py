@@ -33,6 +33,7 @@ _MANAGER_GONE: Final = frozenset(
 """The errors with which the system bus answers in place of systemd while that is re-executed."""
 
 CALL = 1
+RETURN = 2
 ERROR = 3
 SIGNAL = 4
 _PATH = 1

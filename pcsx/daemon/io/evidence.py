@@ -11,6 +11,7 @@ from typing import Final
 
 from pcsx.system.process_state import (
     ProcessState,
+    list_open_files,
     list_processes,
 )
 
@@ -64,7 +65,7 @@ def _describe(
         call = _read(pid, "syscall").split(" ", 1)[0].strip()
         number = f" (system call {call})" if call.isdigit() else ""
         lines.append(f"{indent}  waiting in {channel}{number}")
-    if files := _list_open_files(pid):
+    if files := _describe_open_files(pid):
         lines.append(f"{indent}  open files: {', '.join(files)}")
     for child in sorted(child for child in pids if processes[child].parent == pid):
         _describe(child, depth + 1, processes, pids, lines)
@@ -76,17 +77,9 @@ def _printable(name: str) -> str:
     return "".join(char if char.isprintable() else "?" for char in text)
 
 
-def _list_open_files(pid: int) -> list[str]:
-    directory = Path(f"/proc/{pid}/fd")
-    seen: dict[str, None] = {}
-    try:
-        for name in sorted(os.listdir(directory), key=int):
-            target = os.readlink(directory / name)
-            if not target.startswith(("pipe:", "/dev/null", "anon_inode:")):
-                seen.setdefault(_printable(target))
-    except OSError:
-        pass
-    files = list(seen)
+def _describe_open_files(pid: int) -> list[str]:
+    targets = map(_printable, dict.fromkeys(list_open_files(pid)))
+    files = [name for name in targets if not name.startswith(("pipe:", "/dev/null", "anon_inode:"))]
     more = [f"and {len(files) - FILES_MAX} more"] if len(files) > FILES_MAX else []
     return files[:FILES_MAX] + more
 

@@ -33,6 +33,7 @@ from pcsx.errors import Failed
 from pcsx.group_wire import Arrived, Placed, is_json, pack_reply, read_send
 from pcsx.protocol import HEADER, MAX_MESSAGE
 from pcsx.ring.port import Priority
+from pcsx.system.acting_user import groups_of
 from pcsx.text.json_input import check_json, memory_of, unchecked_json
 
 _CREDENTIALS: Final = struct.Struct("3i")
@@ -545,13 +546,4 @@ def caller_of(pid: int, uid: int, gid: int, *, with_groups: bool) -> Caller:
         user = pwd.getpwuid(uid).pw_name
     except KeyError:
         user = str(uid)
-    return Caller(uid, gid, pid, user, _groups_of(user, gid) if with_groups else ())
-
-
-def _groups_of(user: str, gid: int) -> tuple[str, ...]:
-    """Return the names of the user's groups."""
-    names = []
-    for number in sorted(set(os.getgrouplist(user, gid))):
-        with contextlib.suppress(KeyError):
-            names.append(grp.getgrgid(number).gr_name)
-    return tuple(names)
+    return Caller(uid, gid, pid, user, groups_of(user, gid) if with_groups else ())

@@ -10,11 +10,11 @@ from __future__ import annotations
 import contextlib
 import os
 import signal
-import time
 from collections.abc import Iterator, Mapping
 from typing import Final
 
 from pcsx.system.machine_boot import machine_boot
+from pcsx.system.polling import poll
 from pcsx.system.process_state import (
     ProcessState,
     list_processes,
@@ -83,13 +83,12 @@ def end_recorded(directory: str, wait_s: float) -> bool:
 
 def end_groups(groups: Mapping[int, str], wait_s: float) -> bool:
     """Kill *groups*, each with its leader's start time; return whether all ended in *wait_s*."""
-    deadline = time.monotonic() + wait_s
     remaining = sorted(groups)
-    while remaining := [group for group in remaining if kill_group(group, groups[group])]:
-        if time.monotonic() > deadline:
-            return False
-        time.sleep(0.01)
-    return True
+    for _ in poll(wait_s, 0.01):
+        remaining = [group for group in remaining if kill_group(group, groups[group])]
+        if not remaining:
+            return True
+    return False
 
 
 def kill_group(group: int, started: str) -> bool:

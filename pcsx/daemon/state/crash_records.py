@@ -8,10 +8,10 @@ supervisor restarts both, with growing delays. It gives up after `CRASHES_MAX` c
 from __future__ import annotations
 
 import json
-import signal
 from collections.abc import Sequence
 from typing import Final, TypedDict
 
+from pcsx.agents.outcome import signal_name
 from pcsx.common.lean import dataclass
 from pcsx.text.typed_json import decode
 
@@ -59,14 +59,6 @@ class _StoredCrash(TypedDict):
     status: int
     trace: str
     final: bool
-
-
-def signal_name(number: int) -> str:
-    """Return the name of a signal, or its number if it has no name."""
-    try:
-        return signal.Signals(number).name
-    except ValueError:
-        return f"signal {number}"
 
 
 def recent(ends: Sequence[float], now_s: float) -> list[float]:

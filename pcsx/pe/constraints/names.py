@@ -7,14 +7,10 @@ Likewise, the name of the service in a bundle refers to all its copies.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from typing import TYPE_CHECKING
+from collections.abc import Iterable, Iterator
 
 from pcsx.cib.objects.constraints import ResourceSet
 from pcsx.pe.model import Resource, WorkingSet
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
 
 
 def resolve_name(work: WorkingSet, name: str | None) -> Resource | None:

@@ -9,15 +9,12 @@ of a scheduled working set.
 from __future__ import annotations
 
 from collections.abc import Collection
-from typing import TYPE_CHECKING
 
+from pcsx.cib.objects.constraints import Constraint
 from pcsx.pe.constraints.names import resolve_names
 from pcsx.pe.flags import IN_GRAPH
+from pcsx.pe.model import Action, Resource, WorkingSet
 from pcsx.pe.transitions.graph import enters
-
-if TYPE_CHECKING:
-    from pcsx.cib.objects.constraints import Constraint
-    from pcsx.pe.model import Action, Resource, WorkingSet
 
 Member = str
 """An element of a cell: a top-level resource's id, or NUL plus the key of a node-level action."""

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Final
 
 from pcsx.cib.document import Cib
 from pcsx.common.lean import dataclass
+from pcsx.pe.actions.changes import current_digest_parameters
 from pcsx.pe.model import Primitive, WorkingSet
 from pcsx.pe.output.report import StatusReport, instance_counts
 from pcsx.pe.output.summary import summary_lines
@@ -235,8 +236,6 @@ class _Player:
 
 def _digest_parameters(work: WorkingSet, operation: InjectedOperation) -> Mapping[str, str]:
     """Return the parameters with which *operation* would be compared if it ran now."""
-    from pcsx.pe.actions.changes import current_digest_parameters
-
     node = work.node_of(operation.node)
     names = (operation.resource, operation.resource.partition(":")[0])
     candidates = [rsc for name in names for rsc in work.by_base_id.get(name, ())]

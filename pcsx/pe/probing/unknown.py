@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Hashable, Iterable
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from pcsx.cib.nodes.remote import CONNECTION
 from pcsx.cib.state.status import AWAITS_PROBE, NEVER_STARTED
@@ -19,10 +18,8 @@ from pcsx.pe.incremental.components import (
     member_of,
     top_level_ids,
 )
+from pcsx.pe.model import WorkingSet
 from pcsx.pe.transition import ActionKind, GraphAction, Transition
-
-if TYPE_CHECKING:
-    from pcsx.pe.model import WorkingSet
 
 
 def unprobed_first(work: WorkingSet, transition: Transition) -> Transition:

@@ -7,7 +7,6 @@ The write is therefore made by a detached process, which the caller abandons aft
 from __future__ import annotations
 
 import errno
-import fcntl
 import os
 import select
 import time
@@ -15,6 +14,8 @@ from enum import StrEnum
 from typing import Final, NamedTuple
 
 from pcsx.system.detach import run_detached
+from pcsx.system.files import try_lock
+from pcsx.system.polling import wait_until
 
 _FULL_BELOW_BYTES: Final = 1 << 20
 """File systems refuse writes slightly before their last block has been used."""
@@ -89,7 +90,8 @@ def probe_writes(directory: str, *, lock_file: str, timeout_s: float) -> WritePr
     try:
         lock = os.open(lock_file, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW, 0o600)
         try:
-            error = _ask_writer(directory, lock, deadline) if _acquire(lock, deadline) else None
+            is_previous_write_done = wait_until(lambda: try_lock(lock), timeout_s, _LOCK_POLL_S)
+            error = _ask_writer(directory, lock, deadline) if is_previous_write_done else None
         finally:
             os.close(lock)
     except OSError as failure:  # a full or read-only /run is no reason to recover the storage
@@ -98,19 +100,6 @@ def probe_writes(directory: str, *, lock_file: str, timeout_s: float) -> WritePr
     if error is None:
         return WriteProbe(WriteState.NO_ANSWER)
     return WriteProbe(_STATES_BY_ERRNO.get(error, WriteState.UNKNOWN), error)
-
-
-def _acquire(lock: int, deadline: float) -> bool:
-    """Wait until the previous write has finished, and return whether it did so in time."""
-    while True:
-        try:
-            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            if time.monotonic() >= deadline:
-                return False
-            time.sleep(_LOCK_POLL_S)
-        else:
-            return True
 
 
 def _ask_writer(directory: str, lock: int, deadline: float) -> int | None:

@@ -6,16 +6,15 @@ import contextlib
 import fcntl
 import os
 import signal
-import time
 from collections.abc import Callable
 from typing import Final
 
 from pcsx.services.ocf.files import read
 from pcsx.system.detach import run_detached
+from pcsx.system.polling import wait_until
 
 _START_WAIT_S: Final = 5
 _TERMINATE_WAIT_S: Final = 1
-_POLL_S: Final = 0.005
 
 
 class BackgroundJob:
@@ -55,12 +54,12 @@ class BackgroundJob:
         finally:
             os.close(lock)
 
-        _wait_until(lambda: bool(read(self._path)) or not self.is_running(), _START_WAIT_S)
+        wait_until(lambda: bool(read(self._path)) or not self.is_running(), _START_WAIT_S)
         return bool(read(self._path))
 
     def wait(self, limit_s: float) -> bool:
         """Return whether the process exits within *limit_s*."""
-        return _wait_until(lambda: not self.is_running(), limit_s)
+        return wait_until(lambda: not self.is_running(), limit_s)
 
     def terminate(self) -> None:
         """Ask the process to exit, and kill it if it does not."""
@@ -75,7 +74,7 @@ class BackgroundJob:
             self._send(os.killpg, signal.SIGKILL)
             return not self.is_running()
 
-        return _wait_until(kill_and_check, limit_s)
+        return wait_until(kill_and_check, limit_s)
 
     def _send(self, send: Callable[[int, int], None], number: signal.Signals) -> None:
         # Without the lock, the PID may belong to another process by now.
@@ -84,12 +83,3 @@ class BackgroundJob:
                 pid = int(read(self._path))
                 if pid > 1:  # lower numbers address many processes
                     send(pid, number)
-
-
-def _wait_until(is_done: Callable[[], bool], limit_s: float) -> bool:
-    deadline_s = time.monotonic() + limit_s
-    while not is_done():
-        if time.monotonic() >= deadline_s:
-            return False
-        time.sleep(_POLL_S)
-    return True

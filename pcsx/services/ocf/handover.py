@@ -17,13 +17,13 @@ import contextlib
 import json
 import os
 import re
-import time
 from collections.abc import Callable, Iterable
 from typing import Final, Literal, TypedDict
 
 from pcsx.services.ocf.call import ActionFailed
 from pcsx.services.ocf.files import read, remove
 from pcsx.system.files import write_atomically
+from pcsx.system.polling import poll
 
 from .tools import call_tool
 
@@ -96,11 +96,9 @@ def records_of(resource: str, names: Iterable[str]) -> list[str]:
 
 def await_success(check: Callable[[], None], seconds: float) -> None:
     """Repeat *check* until it no longer raises `ActionFailed`, for up to *seconds*."""
-    until_s = time.monotonic() + seconds
-    while time.monotonic() < until_s:
+    for _ in poll(seconds, 0.5):
         with contextlib.suppress(ActionFailed):
             return check()
-        time.sleep(0.5)
     return check()
 
 

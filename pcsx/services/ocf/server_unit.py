@@ -10,12 +10,12 @@ from __future__ import annotations
 import contextlib
 import os
 import re
-import time
 from collections.abc import Callable, Iterator, Mapping
 from typing import Final
 
 from pcsx.services.ocf.call import ActionFailed, as_caller
 from pcsx.services.ocf.files import read, remove, write
+from pcsx.system.polling import wait_until
 from pcsx.system.process_state import (
     parent_of,
 )
@@ -69,12 +69,6 @@ def _foreign_service_of(pid: int) -> str:
     """Return the process's service, unless that is the cluster's own."""
     service = service_of(pid)
     return service if service and service != service_of("self") else ""
-
-
-def _wait(condition: Callable[[], object], seconds: float) -> None:
-    deadline_s = time.monotonic() + seconds
-    while not condition() and time.monotonic() < deadline_s:
-        time.sleep(0.05)
 
 
 def describe_start_at_boot(unit: str) -> str:
@@ -226,7 +220,7 @@ class ServerUnit:
         _remove_drop_in(unit)  # if the agent was killed while it stopped the unit
         _run("systemctl", "reset-failed", "--", unit)
         _run("systemctl", "start", "--no-block", "--", unit)
-        _wait(has_ended, seconds)
+        wait_until(has_ended, seconds)
 
     def cancel_start(self, unit: str) -> None:
         """Stop a *unit* that has not brought up the server, and would keep trying."""
@@ -277,6 +271,6 @@ def _move_to_scope(pid: int) -> None:
     request = ("StartTransientUnit", "ssa(sv)a(sa(sv))", scope, "fail", str(len(properties)))
 
     if _run("busctl", "call", *_MANAGER, *request, *words, "0") is not None:
-        _wait(lambda: not service_of(pid), _CALL_S)
+        wait_until(lambda: not service_of(pid), _CALL_S)
     if service := service_of(pid):
         raise ActionFailed(f"systemd did not move the server out of {service}")

@@ -10,6 +10,7 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Final
 
+from pcsx.catalog.postgresql import debian_cluster, find_units_of
 from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
@@ -19,12 +20,6 @@ from pcsx.readiness.machine.service_checks import (
 )
 
 _DEFAULT_PGDATA: Final = "/var/lib/pgsql/data"
-
-
-def debian_cluster(data: str) -> tuple[str, str] | None:
-    """Return the version and name of the database cluster in *data*, if it has Debian's layout."""
-    match = re.fullmatch(r"/var/lib/postgresql/(\d+)/([\w.-]+)/?", data)
-    return (match[1], match[2]) if match else None
 
 
 def read_setting(node: MachineFacts, config: str, name: str, *overriding: str) -> str:
@@ -47,15 +42,13 @@ def unmet_by_resource(params: Mapping[str, str], node: MachineFacts) -> Iterator
     if missing := list(installation(node, params.get("pgctl") or "/usr/bin/pg_ctl", data, config)):
         yield from missing
         return
-    if cluster := debian_cluster(data):
-        # Debian's postgresql unit starts only the servers whose start.conf says "auto".
-        is_automatic = "auto" in node.lines("/etc/postgresql/{}/{}/start.conf".format(*cluster))
-        own_unit = "postgresql@{}-{}".format(*cluster)
-        yield from needs.not_enabled(node, own_unit)
-        if is_automatic:
-            yield from needs.not_enabled(node, "postgresql")
-    elif data == _DEFAULT_PGDATA:
+
+    yield from needs.not_enabled(node, *find_units_of(data, config))
+    # Debian's postgresql unit starts only the servers whose start.conf says "auto".
+    cluster = debian_cluster(data)
+    if cluster and "auto" in node.lines("/etc/postgresql/{}/{}/start.conf".format(*cluster)):
         yield from needs.not_enabled(node, "postgresql")
+
     if params.get("rep_mode", "none") != "none" and not params.get("start_opt"):
         yield from replication_settings(node, data, config, params.get("repuser") or "postgres")
 
@@ -93,7 +86,9 @@ def replication_settings(
 
 def _allows_remote_replication(rule: str) -> bool:
     """Return whether a pg_hba.conf line might allow replication from another machine."""
-    kind, databases, _, address, *_ = (*rule.split(), "", "", "")
+    # The columns are TYPE DATABASE USER ADDRESS METHOD, but a line may have fewer.
+    columns = rule.split() + [""] * 4
+    kind, databases, _user, address = columns[:4]
     is_local = address.startswith(("127.", "::1", "localhost", "samehost"))
     is_remote = kind.startswith("host") and "replication" in databases.split(",") and not is_local
     return is_remote or kind.startswith("include")

@@ -59,29 +59,28 @@ class PostgresqlSpec(DatabaseSpec):
         )
 
     def build(self) -> Iterator[Element]:
-        server = primitive(
-            self.server_id,
-            AGENT.name,
-            {
-                "first": self.first,
-                "password": self.password,
-                "mode": self.mode,
-                "encryption": self.encryption,
-                "port": self.port,
-                "data": self.data_directory,
-                "config": self.config,
-                "user": self.user,
-                "bindir": self.bindir,
-                "ignore_databases": ",".join(self.ignore_databases),
-                "settings": self.settings,
-            },
-            meta={"failure-timeout": "1min", **self.reader_meta},
-            operations=[
-                *timeouts(start=120, stop=120, promote=300, demote=120, notify=60),
-                monitor(2, timeout=30, role="Promoted"),
-                monitor(3, timeout=30, role="Unpromoted"),
-            ],
-        )
+        params: dict[str, str | int] = {
+            "first": self.first,
+            "password": self.password,
+            "mode": self.mode,
+            "encryption": self.encryption,
+            "port": self.port,
+            "data": self.data_directory,
+            "config": self.config,
+            "user": self.user,
+            "bindir": self.bindir,
+            "ignore_databases": ",".join(self.ignore_databases),
+            "settings": self.settings,
+        }
+
+        operations = [
+            *timeouts(start=120, stop=120, promote=300, demote=120, notify=60),
+            monitor(2, timeout=30, role="Promoted"),
+            monitor(3, timeout=30, role="Unpromoted"),
+        ]
+        meta = {"failure-timeout": "1min", **self.reader_meta}
+        server = primitive(self.server_id, AGENT.name, params, meta=meta, operations=operations)
+
         yield clone(self.id, server, {"promotable": "true", "notify": "true"})
         yield from self.build_primary_addresses()
         yield from self.build_reader_addresses()

@@ -9,6 +9,7 @@ import shlex
 from collections.abc import Iterator, Mapping
 from typing import Final
 
+from pcsx.catalog.redis import find_redis_units
 from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import DEBIAN, MachineFacts
 from pcsx.readiness.machine.needs import Unmet
@@ -29,17 +30,16 @@ def read_settings(node: MachineFacts, config: str) -> dict[str, str]:
     return {name: " ".join(words) for name, words in parse_settings(config, node.lines).items()}
 
 
-def unit_of(node: MachineFacts, config: str) -> str:
-    """Return the name of the distribution's systemd unit for the server with the file *config*."""
-    name = "valkey" if "valkey" in config else "redis"
-    return f"{name}-server" if node.distribution == DEBIAN else name
+def packaged_units(node: MachineFacts, config: str) -> tuple[str, ...]:
+    """Return the distribution's unit that starts a server with *config*, without its aliases."""
+    units = find_redis_units({"config": config})
+    return units[:1] if node.distribution == DEBIAN else units[-1:]
 
 
 def unmet_by_resource(params: Mapping[str, str], node: MachineFacts) -> Iterator[Unmet]:
     """Yield what *node* lacks for a resource of one of the agents `redis`."""
     config = _config_of(params, node)
-    if config in _STOCK_CONFIGS:
-        yield from needs.not_enabled(node, unit_of(node, config))
+    yield from needs.not_enabled(node, *packaged_units(node, config))
     # Through a tunnel, replicas can reach a server that listens only on the loopback address.
     if node.kind(config) == "file" and not params.get("tunnel_port_map"):
         yield from replication_settings(node, config, params.get("port") or "6379")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from pcsx.catalog.web import APACHE_CONFIGS, find_nginx_units
+from pcsx.catalog.web import APACHE_CONFIGS, find_apache_units, find_nginx_units
 from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import RED_HAT, MachineFacts
 from pcsx.readiness.machine.needs import Unmet
@@ -37,10 +37,10 @@ def apache(node: MachineFacts, config: str, program: str = "") -> Iterator[Unmet
         yield from needs.program(node, "curl", needs.install(node, "curl"))
 
 
-def apache_units(node: MachineFacts, config: str) -> list[str]:
-    """Return the distribution's systemd unit as a list, if it also starts Apache with *config*."""
-    unit = "httpd" if node.distribution == RED_HAT else "apache2"
-    return [unit] if config in APACHE_CONFIGS else []
+def apache_units(node: MachineFacts, config: str) -> tuple[str, ...]:
+    """Return the distribution's unit that starts Apache with *config*, without its aliases."""
+    units = find_apache_units({"configfile": config})
+    return units[-1:] if node.distribution == RED_HAT else units[:1]
 
 
 def _check_apache(check: StartCheck, params: Params, node: MachineFacts) -> Iterator[Unmet]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pcsx.agents.types import Exit
+from pcsx.agents.types import Exit, Outcome
 from pcsx.errors import Failed
 from pcsx.tools.local.run_here import run_here
 
@@ -36,7 +36,6 @@ def run_without_daemon(request: RunAgent) -> AgentReply:
     from pcsx.agents.invoke import Call, Host, fence_invocation, invocation_of
     from pcsx.agents.names import parse_agent
     from pcsx.agents.outcome import agent_reply, outcome_of
-    from pcsx.agents.types import Outcome
 
     host = Host(ocf_root=ocf_root_of(os.environ))
     task = request.task

@@ -25,7 +25,7 @@ from pcsx.shell.sources.memory import MemorySource
 if TYPE_CHECKING:
     from pcsx.cib.document import Cib
     from pcsx.protocol import ReplyT, Request
-    from pcsx.shell.context import Source
+    from pcsx.shell.sources.source import Source
 
 CLONED: Final = "already-cloned"
 RECIPIENT: Final = "recipient-exists"

@@ -8,10 +8,13 @@ from pcsx.change.intent import Intent
 from pcsx.cib.edit import acls, properties
 from pcsx.cib.edit.acls import KINDS, SCOPES, TARGETS, Permission
 from pcsx.cib.properties.cluster_options import cluster_options
+from pcsx.cib.security.access import permissions_by_element
+from pcsx.cib.security.subject import Subject
 from pcsx.shell.core import args
 from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
+from pcsx.system.acting_user import groups_of
 
 command = CommandGroup(
     "acl",
@@ -244,13 +247,10 @@ def can(run: Run, words: list[str]) -> None:
     Example: check whether the user ann can change constraints
         pcsx acl can ann //constraints write
     """
-    from pcsx.cib.security.access import permissions_by_element
-    from pcsx.cib.security.subject import Subject
-
     user = words[0]
     path = words[1]
     modes = words[2:] or ["read", "write"]
-    groups = _groups_of(user)
+    groups = groups_of(user)
     access_by_path = permissions_by_element(run.cib(), Subject.of_account(user, groups), path)
     if not access_by_path:
         raise wrong_words(
@@ -274,16 +274,3 @@ def can(run: Run, words: list[str]) -> None:
 
     if not all(set(modes) <= set(mode) for _, mode in access_by_path):
         run.set_exit_status(2)
-
-
-def _groups_of(user: str) -> tuple[str, ...]:
-    """Return the groups of *user* on this machine, or none if the user is unknown here."""
-    import grp
-    import os
-    import pwd
-
-    try:
-        gids = os.getgrouplist(user, pwd.getpwnam(user).pw_gid)
-        return tuple(sorted(grp.getgrgid(gid).gr_name for gid in set(gids)))
-    except KeyError:
-        return ()

@@ -6,11 +6,12 @@ cluster.
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, nullcontext
 from typing import Final
 
+from pcsx.catalog.tables import VOLUME_AGENTS
+from pcsx.cib.edit import read
 from pcsx.client import Client
 from pcsx.errors import Failed, Finding, NoCluster, PcsxError, Refused, TimedOut
 from pcsx.protocol import (
@@ -36,6 +37,7 @@ from pcsx.shell.procedures.leaving import (
 )
 from pcsx.shell.procedures.lock import one_disruption_at_a_time
 from pcsx.shell.procedures.setup import connect, input_ended
+from pcsx.system.polling import poll
 
 STOP_S: Final = 3600.0
 NODE_TIMEOUT_S: Final = 20.0
@@ -179,11 +181,9 @@ def _local_node(client: Client) -> tuple[str, bool]:
 
 def _wait_stopped(client: Client, name: str, limit_s: float) -> None:
     """Wait until the node *name* has left the cluster membership."""
-    deadline = time.monotonic() + limit_s
-    while time.monotonic() < deadline:
+    for _ in poll(limit_s, 0.3):
         if client.call(NodeStop(name), timeout_s=NODE_TIMEOUT_S).get("already"):
             return
-        time.sleep(0.3)
     raise TimedOut(
         f"waiting for {name} to stop",
         limit_s,
@@ -232,8 +232,6 @@ def destroy(run: Run, words: list[str]) -> None:
 
 
 def _warn_of_data(run: Run) -> None:
-    from pcsx.catalog.tables import VOLUME_AGENTS
-    from pcsx.cib.edit import read
     from pcsx.shell.services.databases.release import find_databases
 
     try:
@@ -324,19 +322,16 @@ def status(run: Run, words: list[str]) -> None:
 
 def wait_online(run: Run, limit_s: float, names: list[str] | None = None) -> None:
     """Wait until *names* (default: this node) are online and quorate, or raise `TimedOut`."""
-    deadline = time.monotonic() + limit_s
-    while time.monotonic() < deadline:
+    for _ in poll(limit_s, 0.1):
         try:
             status = connect(run).call(GetStatus())
         except NoCluster:
-            time.sleep(0.1)
             continue
 
         wanted = set(names or [status["cluster"]["me"]])
         online = {node["name"] for node in status["nodes"] if node["online"]}
         if status["cluster"]["quorate"] and wanted <= online:
             return
-        time.sleep(0.1)
 
     who = ", ".join(names) if names else "this node"
     raise TimedOut(

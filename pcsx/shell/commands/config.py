@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import sys
 from typing import TYPE_CHECKING, Any
 
 from pcsx.change.intent import Intent, Origin
@@ -258,7 +259,6 @@ def backup(run: Run, words: list[str]) -> None:
     Example:
         pcsx config backup before
     """
-    import sys
 
     from pcsx.shell.history.backup import ENDING, pack_backup
 

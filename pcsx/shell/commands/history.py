@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from pcsx.change.intent import Intent
 from pcsx.cib.pacemaker.of_pacemaker import pacemaker_version
-from pcsx.errors import Failed
+from pcsx.errors import Conflict, Failed, Refused
 from pcsx.shell.core.words import top_level_command
 from pcsx.shell.history.changes import format_record, history_of, option_names, to_json
 
@@ -110,7 +110,6 @@ def _limit(run: Run) -> int | None:
 def _difference_lines(run: Run, history: ChangeHistory, record: Record) -> Sequence[str]:
     """Return what *record* changed, in crm syntax if the previous state can be rebuilt."""
     from pcsx.cib.changes.patch import rebase
-    from pcsx.errors import Conflict, Refused
     from pcsx.shell.agents.secrets import private_names
     from pcsx.shell.preview import change
 

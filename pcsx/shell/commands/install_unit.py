@@ -12,6 +12,7 @@ from pathlib import Path
 import click
 
 from pcsx.change.intent import Intent
+from pcsx.cib.security.subject import OBSERVER
 from pcsx.client import Client
 from pcsx.corosync.lockspaces import holds_locks
 from pcsx.errors import Failed, Finding, NoCluster, Refused, TimedOut
@@ -243,8 +244,6 @@ def _check_location(run: Run, program: str, files: list[installing.File]) -> Non
 
 def _add_accounts() -> None:
     """Create the group that may use the daemon's socket, and the account of the exporter."""
-    from pcsx.cib.security.subject import OBSERVER
-
     if groupadd := shutil.which("groupadd"):
         run_attached([groupadd, "--system", "--force", "pcsx"])
     if useradd := shutil.which("useradd"):

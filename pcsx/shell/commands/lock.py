@@ -8,6 +8,7 @@ import sys
 from typing import Final
 
 from pcsx.change.intent import Intent
+from pcsx.errors import Failed, NoQuorum
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 
@@ -61,7 +62,6 @@ def acquire(run: Run, words: list[str]) -> None:
         pcsx lock acquire backup --wait=10
     """
     from pcsx.client import Lock
-    from pcsx.errors import NoQuorum
 
     run.live_only("it queries the cluster")
     if not run.acts(f"hold the lock {words[0]}"):
@@ -81,7 +81,6 @@ def release(run: Run, words: list[str]) -> None:
     Example:
         pcsx lock release backup
     """
-    from pcsx.errors import Failed
     from pcsx.protocol import GetStatus, LockList
 
     run.live_only("it queries the cluster")

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 import click
 
 from pcsx.change.intent import Intent
+from pcsx.errors import Failed, NoCluster
 from pcsx.shell.core.words import Command
 from pcsx.system.files import write_atomically
 
@@ -53,8 +54,6 @@ def metrics(run: Run, words: list[str]) -> None:
 
 def _write(path: Path, text: str) -> None:
     """Replace the file *path* atomically, so that a collector never reads a partial file."""
-    from pcsx.errors import Failed
-
     try:
         write_atomically(path, text, mode=0o644, is_durable=False)
     except OSError as error:
@@ -64,7 +63,6 @@ def _write(path: Path, text: str) -> None:
 def collect_metrics(run: Run, failovers: Sequence[IncidentJson] = ()) -> str:
     """Return all current metrics. *failovers* are the latest, newest first."""
     from pcsx.cib.document import Cib
-    from pcsx.errors import NoCluster
     from pcsx.protocol import FenceHistory, GetStatus, QuorumInfo, RingStats
     from pcsx.shell.monitor.ha_cluster_metrics import ha_cluster_metrics
     from pcsx.shell.monitor.metrics import metrics as pcsx_metrics

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 import click
 
 from pcsx.change.intent import Intent
+from pcsx.errors import Failed, PcsxError
 from pcsx.shell.core.words import Command
 
 if TYPE_CHECKING:
@@ -26,7 +27,6 @@ def monitor(run: Run, words: list[str]) -> None:
     Example:
         pcsx monitor
     """
-    from pcsx.errors import Failed
     from pcsx.shell.monitor.monitor import Monitor
     from pcsx.shell.monitor.state import read_state
 
@@ -50,7 +50,6 @@ def _recent_events(run: Run) -> list[str]:
     from contextlib import suppress
     from datetime import UTC, datetime, timedelta
 
-    from pcsx.errors import PcsxError
     from pcsx.shell.history.changes import history_of
     from pcsx.shell.history.timeline import timeline
 

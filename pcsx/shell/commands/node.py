@@ -10,6 +10,7 @@ from pcsx.cib.document import Cib
 from pcsx.cib.edit import nodes, read
 from pcsx.cib.objects.document import Document
 from pcsx.errors import Failed, FailureCause
+from pcsx.protocol import NodeInfo
 from pcsx.shell.commands.resource.update import require_numbers, utilization_text
 from pcsx.shell.context import WAIT_S
 from pcsx.shell.core import args
@@ -170,8 +171,6 @@ def _selected_nodes(run: Run, words: list[str]) -> list[str]:
         return list(dict.fromkeys(words))
     if not run.is_live:
         raise wrong_words("Node(s) must be specified if -f is used")
-    from pcsx.protocol import NodeInfo
-
     return [str(run.source.call(NodeInfo())["name"])]
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import sys
 import time
 from collections.abc import Iterator
+from importlib import import_module
 from typing import TYPE_CHECKING, Final
 
 from pcsx.change.intent import Intent
@@ -318,8 +319,6 @@ def _add_alias(name: str, text: str, path: str, verb: str) -> None:
     """Add the subcommand *name* as an alias for *verb* of the top-level command *path*."""
 
     def body(run: Run, words: list[str]) -> None:
-        from importlib import import_module
-
         level = import_module(f"pcsx.shell.commands.{path}").command
         for part in verb.split():
             level = level.commands[part]

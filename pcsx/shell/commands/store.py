@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 
 from pcsx.change.intent import Intent
+from pcsx.errors import Failed, unknown
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 
@@ -33,7 +34,6 @@ def get(run: Run, words: list[str]) -> None:
     Example:
         pcsx store get view.shared.release
     """
-    from pcsx.errors import Failed, unknown
     from pcsx.protocol import StoreGet
 
     run.live_only("it queries the cluster")

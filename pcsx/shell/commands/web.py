@@ -20,7 +20,7 @@ from pcsx.shell.core.run import Run
 
 if TYPE_CHECKING:
     from pcsx.cib.document import Cib
-    from pcsx.shell.context import Source
+    from pcsx.shell.sources.source import Source
 
 ON_PAPER = "--on-paper"
 _PARAMETERS = "configuration/resources//instance_attributes/nvpair"

@@ -20,6 +20,7 @@ from pcsx.errors import Usage
 from pcsx.shell.core.run import Run
 from pcsx.shell.preview.explain import CibExplanation
 from pcsx.shell.preview.past_decision import moment_of_file, past
+from pcsx.status.fencing_status import awaits_lease
 
 INTENT = Intent.READS
 
@@ -311,7 +312,6 @@ def _is_node(run: Run, name: str) -> bool:
 def _show_problems(run: Run, node: str) -> None:
     """Explain the problems of *node*, or all problems if it is empty."""
     from pcsx.shell.monitor.state import read_state
-    from pcsx.status.fencing_status import awaits_lease
 
     value, _ = read_state(run)
     if run.pacemaker is not None:

@@ -7,7 +7,8 @@ an agent.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from functools import partial
 from typing import Final
 
 import click
@@ -128,23 +129,25 @@ def _sh_lookup_function(name: str, rows: list[tuple[Path, str]]) -> str:
     return "\n".join(lines)
 
 
+def _lookup_functions(
+    all_entries: list[CompletionEntry],
+    define: Callable[[str, list[tuple[Path, str]]], str],
+    quote: Callable[[tuple[tuple[str, str], ...]], str],
+    prefix: str = "_pcsx",
+) -> str:
+    """Return the shell functions that look up what follows a command. *define* writes each."""
+    tables = {
+        "words": [(entry.path, quote(entry.words)) for entry in all_entries if entry.words],
+        "options": [(entry.path, quote(entry.options)) for entry in all_entries if entry.options],
+        "kinds": [(entry.path, _quote_words(entry.kinds)) for entry in all_entries if entry.kinds],
+        "is": [(entry.path, entry.state) for entry in all_entries],
+    }
+    return "".join(define(f"{prefix}_{name}", rows) + "\n" for name, rows in tables.items())
+
+
 def _bash_script(all_entries: list[CompletionEntry]) -> str:
-    return _HEADER.format("bash") + "\n".join(
-        [
-            _sh_lookup_function(
-                "_pcsx_words", [(e.path, _quote_names(e.words)) for e in all_entries if e.words]
-            ),
-            _sh_lookup_function(
-                "_pcsx_options",
-                [(e.path, _quote_names(e.options)) for e in all_entries if e.options],
-            ),
-            _sh_lookup_function(
-                "_pcsx_kinds", [(e.path, _quote_words(e.kinds)) for e in all_entries if e.kinds]
-            ),
-            _sh_lookup_function("_pcsx_is", [(e.path, e.state) for e in all_entries]),
-            _BASH,
-        ]
-    )
+    functions = _lookup_functions(all_entries, _sh_lookup_function, _quote_names)
+    return _HEADER.format("bash") + functions + _BASH
 
 
 def _quote_names(words: tuple[tuple[str, str], ...]) -> str:
@@ -205,35 +208,9 @@ complete -o default -F _pcsx pcsx
 
 
 def _zsh_script(all_entries: list[CompletionEntry]) -> str:
-    return (
-        "#compdef pcsx\n"
-        + _HEADER.format("zsh")
-        + "\n".join(
-            [
-                _sh_lookup_function(
-                    "_pcsx_words",
-                    [
-                        (e.path, _quote_with_descriptions(e.words, ":"))
-                        for e in all_entries
-                        if e.words
-                    ],
-                ),
-                _sh_lookup_function(
-                    "_pcsx_options",
-                    [
-                        (e.path, _quote_with_descriptions(e.options, ":"))
-                        for e in all_entries
-                        if e.options
-                    ],
-                ),
-                _sh_lookup_function(
-                    "_pcsx_kinds", [(e.path, _quote_words(e.kinds)) for e in all_entries if e.kinds]
-                ),
-                _sh_lookup_function("_pcsx_is", [(e.path, e.state) for e in all_entries]),
-                _ZSH,
-            ]
-        )
-    )
+    quote = partial(_quote_with_descriptions, separator=":")
+    functions = _lookup_functions(all_entries, _sh_lookup_function, quote)
+    return "#compdef pcsx\n" + _HEADER.format("zsh") + functions + _ZSH
 
 
 def _quote_with_descriptions(words: tuple[tuple[str, str], ...], separator: str) -> str:
@@ -292,27 +269,9 @@ fi
 
 
 def _fish_script(all_entries: list[CompletionEntry]) -> str:
-    return _HEADER.format("fish") + "\n".join(
-        [
-            _fish_lookup_function(
-                "__pcsx_words",
-                [(e.path, _quote_with_descriptions(e.words, "\t")) for e in all_entries if e.words],
-            ),
-            _fish_lookup_function(
-                "__pcsx_options",
-                [
-                    (e.path, _quote_with_descriptions(e.options, "\t"))
-                    for e in all_entries
-                    if e.options
-                ],
-            ),
-            _fish_lookup_function(
-                "__pcsx_kinds", [(e.path, _quote_words(e.kinds)) for e in all_entries if e.kinds]
-            ),
-            _fish_lookup_function("__pcsx_is", [(e.path, e.state) for e in all_entries]),
-            _FISH,
-        ]
-    )
+    quote = partial(_quote_with_descriptions, separator="\t")
+    functions = _lookup_functions(all_entries, _fish_lookup_function, quote, prefix="__pcsx")
+    return _HEADER.format("fish") + functions + _FISH
 
 
 def _fish_lookup_function(name: str, rows: list[tuple[Path, str]]) -> str:

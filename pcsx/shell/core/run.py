@@ -18,8 +18,9 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from pcsx.change.intent import Origin
 from pcsx.errors import Conflict, Failed, Finding, PcsxError, Refused
-from pcsx.shell.context import WAIT_S, Admit, CommandContext, Source
+from pcsx.shell.context import WAIT_S, Admit, CommandContext
 from pcsx.shell.core.wanted import WantedState
+from pcsx.shell.sources.source import Source
 
 if TYPE_CHECKING:
     from pcsx.cib.document import Cib

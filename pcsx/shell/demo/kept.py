@@ -7,7 +7,6 @@ import os
 import shutil
 import subprocess
 import sys
-import time
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
@@ -20,6 +19,7 @@ from pcsx.protocol import GetStatus
 from pcsx.shell.base import user_dirs
 from pcsx.shell.demo.nodes import DemoNode, Nodes
 from pcsx.system.interpreter import python_command
+from pcsx.system.polling import poll
 
 LIMIT_S: Final = 60.0
 
@@ -126,12 +126,10 @@ def _wait_for_node(
     observer: DemoNode, name: str, *, online: bool, restart: Callable[[], None] = lambda: None
 ) -> None:
     """Wait until *observer* reports *name* as online or offline; call *restart* meanwhile."""
-    deadline = time.monotonic() + LIMIT_S
-    while time.monotonic() < deadline:
+    for _ in poll(LIMIT_S, 0.2):
         restart()
         with suppress(PcsxError):
             with Client(observer.socket, timeout_s=5) as client:
                 nodes = client.call(GetStatus())["nodes"]
             if any(node["name"] == name and bool(node["online"]) is online for node in nodes):
                 return
-        time.sleep(0.2)

@@ -25,6 +25,7 @@ from pcsx.agents.bundled.fence_pcsx_demo import processes
 from pcsx.common.lean import dataclass
 from pcsx.errors import Failed
 from pcsx.system.interpreter import python_command
+from pcsx.system.process_state import send_signal
 
 PORT: Final = 5450
 SERVICE_PORT: Final = 8080
@@ -78,9 +79,7 @@ class DemoNode:
         entries = [("run", str(self.run_dir))]
         deadline = time.monotonic() + 5
         while (survivors := processes(entries)) and time.monotonic() < deadline:
-            for pid in survivors:
-                with contextlib.suppress(ProcessLookupError):
-                    os.kill(pid, signal.SIGKILL)
+            send_signal(survivors, signal.SIGKILL)
             self.reap()
             time.sleep(0.005)
         self.reap()

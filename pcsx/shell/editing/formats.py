@@ -8,6 +8,7 @@ written, and the parts that they cannot express are reported.
 from __future__ import annotations
 
 import json
+import shlex
 from collections.abc import Callable, Collection
 from copy import deepcopy
 from typing import TYPE_CHECKING, Final
@@ -122,7 +123,6 @@ def omitted_sections(cib: Cib, format: str) -> list[str]:
 
 def commands(cib: Cib) -> list[str]:
     """Return commands that create the resources, constraints, defaults and properties of *cib*."""
-    import shlex
 
     from pcsx.cib.edit import defaults, properties
     from pcsx.cib.objects.document import Document

@@ -7,7 +7,11 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
+from pcsx.cib.editable import to_xml
+from pcsx.cib.properties.options import CLUSTER
+from pcsx.cib.security.secrets import xml_with_stars
 from pcsx.errors import Conflict, Finding, NotSupported, PcsxError, Refused, did_you_mean
+from pcsx.shell.agents.secrets import private_in
 from pcsx.shell.base.called import is_called
 from pcsx.shell.core.words import split
 from pcsx.shell.crm.lexer import LogicalLine, lines
@@ -111,8 +115,6 @@ class ConfigureLevel:
             self.run.print(text)
 
     def _xml_texts(self, wanted: Callable[[Element], bool] | None) -> list[str]:
-        from pcsx.cib.editable import to_xml
-
         if is_called("crm"):  # like crm, print a CIB with only these elements and no status
             return [self.session.xml(wanted, status=False).rstrip("\n")]
         if wanted is None:
@@ -121,9 +123,6 @@ class ConfigureLevel:
         return [to_xml(element) for element in elements if element is not None and wanted(element)]
 
     def _without_secrets(self, xml: str) -> str:
-        from pcsx.cib.security.secrets import xml_with_stars
-        from pcsx.shell.agents.secrets import private_in
-
         return xml_with_stars(xml, private_in(self.run, self.session.document()))
 
     def schema(self, words: list[str]) -> None:
@@ -287,7 +286,6 @@ class ConfigureLevel:
     def get_property(self, words: list[str]) -> None:
         """Print the values of cluster properties, or their defaults."""
         from pcsx.cib.properties.attributes import property_of
-        from pcsx.cib.properties.options import CLUSTER
 
         names = [word for word in words if word not in ("-t", "--true")]
         if not names:

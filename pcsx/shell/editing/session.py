@@ -25,6 +25,7 @@ from pcsx.cib.elements import RESOURCES
 from pcsx.cib.ids import IdGenerator, ids_in
 from pcsx.cib.pacemaker.upgrade import read_document
 from pcsx.cib.properties.options import META
+from pcsx.cib.resources.health_checks import CHECKER, CHECKER_CLONE
 from pcsx.cib.state.status import bare
 from pcsx.errors import Different, Failed, Finding, Refused
 from pcsx.shell.agents.secrets import private_names
@@ -635,7 +636,6 @@ class Session:
 
     def without_check_helpers(self) -> Callable[[Element], bool] | None:
         """Return a filter that omits what pcsx adds for health checks, and adds again at a load."""
-        from pcsx.cib.resources.health_checks import CHECKER, CHECKER_CLONE
 
         if self.workspace.find(CHECKER_CLONE) is None:
             return None

@@ -23,6 +23,7 @@ from pcsx.errors import Failed, PcsxError
 from pcsx.pe.model import FailedOperation, WorkingSet
 from pcsx.pe.output import transition_lines
 from pcsx.pe.read.working_set import working_set
+from pcsx.protocol import FenceHistory, Transitions
 from pcsx.shell.core.run import Run
 from pcsx.shell.history.recorded_events import read_events, time_of
 from pcsx.shell.preview.past_decision import past_decision
@@ -170,8 +171,6 @@ def _deletion_entries(recorded: HistoryPage) -> Iterator[TimelineEntry]:
 
 
 def _fencing_entries(run: Run) -> Iterator[TimelineEntry]:
-    from pcsx.protocol import FenceHistory
-
     for fencing in run.source.call(FenceHistory())["history"]:
         if fencing.get("is_lease_wait"):
             continue
@@ -212,8 +211,6 @@ def _decision_entries(
     The newest decisions are read first. Without *since*, reading stops after `READ_LIMIT_S`
     seconds, because a decision of a large cluster has several megabytes.
     """
-    from pcsx.protocol import Transitions
-
     rows = run.source.call(Transitions())["transitions"][:DECISIONS_MAX]
     rows = [row for row in rows if before is None or _parse_time(row["wall"]) < before]
     if before is not None and not any(row["moved"] or row["fenced"] for row in rows):

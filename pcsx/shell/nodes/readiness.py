@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Collection
 from typing import Final
 
@@ -18,6 +17,7 @@ from pcsx.readiness.findings import start_findings
 from pcsx.readiness.local_data import local_data_problems
 from pcsx.readiness.verdict import assess_readiness
 from pcsx.shell.agents.precheck import collect_reports
+from pcsx.system.polling import poll
 
 TIMEOUT_S: Final = 1800.0
 """Longest wait for the nodes' checks, in seconds."""
@@ -77,14 +77,13 @@ def _query_fence_devices(client: Client) -> None:
 def failover_findings(client: Client, known: Collection[Finding]) -> list[Finding]:
     """Return the warnings about failover that are not *known*, once the DC has its forecast."""
     _query_fence_devices(client)
-    until_s = time.monotonic() + PLANNED_S
-    while True:
+    for _ in poll(PLANNED_S, _POLL_S):
         live = client.call(GetStatus())
         facts = decode_facts(live.get("reserve_facts"))
         is_forecast_pending = facts and facts["forecast"] is None and live["cluster"]["quorate"]
-        if not is_forecast_pending or time.monotonic() >= until_s:
+        if not is_forecast_pending:
             break
-        time.sleep(_POLL_S)
+
     texts = {f"{finding.text.removesuffix('.')}." for finding in known}
     return [
         Finding.warning("reserve", "reserve", problem["text"], hint=problem["next"])

@@ -5,7 +5,6 @@ A reader is the service that watches the shared disks for a fencing message to i
 
 from __future__ import annotations
 
-import time
 from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING, Final
 
@@ -13,6 +12,7 @@ from pcsx.cib.validation.unsupported_agents import reader_reports
 from pcsx.client import Client
 from pcsx.errors import Failed, PcsxError
 from pcsx.protocol import RunAgent
+from pcsx.system.polling import poll
 
 if TYPE_CHECKING:
     from pcsx.shell.core.run import Run
@@ -61,16 +61,14 @@ def on_nodes(task: str, variables: Mapping[str, Mapping[str, str]]) -> dict[str,
 
 def await_readers(run: Run, nodes: Collection[str]) -> None:
     """Wait until the reader on each of *nodes* has reported to the cluster."""
-    deadline = time.monotonic() + _REPORT_TIMEOUT_S
-    while True:
+    for _ in poll(_REPORT_TIMEOUT_S, 0.5):
         run.reread()
         reports = reader_reports(run.cib())
         missing = ", ".join(node for node in nodes if not reports.get(node))
         if not missing:
             return
-        if time.monotonic() > deadline:
-            raise Failed(
-                f"the SBD reader on {missing} has not reported to the cluster",
-                "On those nodes, run: journalctl -u pcsx-sbd",
-            )
-        time.sleep(0.5)
+
+    raise Failed(
+        f"the SBD reader on {missing} has not reported to the cluster",
+        "On those nodes, run: journalctl -u pcsx-sbd",
+    )

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from pcsx.cib.document import Cib
+from pcsx.cib.properties.attributes import transient_attributes
 from pcsx.errors import Failed
 from pcsx.protocol import Tool
 from pcsx.shell.core.run import Run
@@ -16,13 +17,7 @@ from pcsx.values import parse_bool
 
 def transient_value(cib: Cib, node: str, name: str) -> str | None:
     """Return the transient attribute *name* of *node*, or None."""
-    states = (
-        element
-        for element in cib.tree.iterfind("status/node_state")
-        if element.get("uname") == node
-    )
-    pairs = (pair for state in states for pair in state.iterfind("transient_attributes//nvpair"))
-    return next((pair.get("value") for pair in pairs if pair.get("name") == name), None)
+    return transient_attributes(cib, node).get(name)
 
 
 def set_transient(run: Run, node: str, name: str, value: str | None) -> None:

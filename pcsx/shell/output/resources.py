@@ -22,6 +22,7 @@ from pcsx.cib.objects.resources import (
 from pcsx.errors import Failed
 from pcsx.shell.agents.secrets import shown_cib
 from pcsx.shell.output.pairs import indented, pair_text, pair_word, pairs_of
+from pcsx.values import parse_bool
 
 if TYPE_CHECKING:
     from pcsx.shell.core.run import Run
@@ -395,8 +396,6 @@ def _blocks(blocks: Sequence[NvBlock]) -> list[dict[str, object]]:
 
 
 def _optional_bool(text: str | None) -> bool | None:
-    from pcsx.values import parse_bool
-
     return None if text is None else parse_bool(text)
 
 

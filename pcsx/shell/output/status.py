@@ -17,6 +17,7 @@ from pcsx.shell.base.called import is_called
 from pcsx.shell.output.readiness import hint_lines, table_lines
 from pcsx.shell.output.service_details import service_lines
 from pcsx.status.expected_resources import expected_to_run, is_running
+from pcsx.text.listing import counted
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -116,11 +117,11 @@ def summary_line(value: Status) -> str:
     cluster = value["cluster"]
     counts = value["counts"]
     name = _title(value) if "manager" in value else cluster["name"] or "Cluster"
-    words = [f"{counts['nodes_online']} of {_pluralize(counts['nodes'], 'node')} online"]
+    words = [f"{counts['nodes_online']} of {counted(counts['nodes'], 'node')} online"]
     if value["source"] == "file":
         name = f"{name} (from a file)"
         if not value["observed"]:
-            words = [_pluralize(counts["nodes"], "node")]
+            words = [counted(counts["nodes"], "node")]
 
     if text := _resource_summary(value):
         words.append(text)
@@ -137,7 +138,7 @@ def summary_line(value: Status) -> str:
 def _resource_summary(value: Status) -> str:
     """Return how many resources are down, or else how many are running; "" if none should be."""
     if not value["observed"]:
-        return _pluralize(value["counts"]["instances"], "resource")
+        return counted(value["counts"]["instances"], "resource")
 
     resources = value["resources"]
     online = {node["name"] for node in value["nodes"] if node["online"]}
@@ -152,14 +153,14 @@ def _resource_summary(value: Status) -> str:
 
     if down := running_flags.count(False):
         if any("unknown_on" in leaf for leaf in _leaves(resources)):
-            return f"{_pluralize(down, 'resource')} not known to be running"
-        return f"{_pluralize(down, 'resource')} {'is' if down == 1 else 'are'} down"
+            return f"{counted(down, 'resource')} not known to be running"
+        return f"{counted(down, 'resource')} {'is' if down == 1 else 'are'} down"
 
     running = len(running_flags)
     if not running:
         return ""
     if running == 1 or has_failed or _disabled(resources):
-        return f"{_pluralize(running, 'resource')} running"
+        return f"{counted(running, 'resource')} running"
     return f"all {running} resources running"
 
 
@@ -211,10 +212,6 @@ def _wait_lines(value: Status) -> list[str]:
     if not text or any(problem["code"] == "waiting" for problem in value["problems"]):
         return []
     return [f"{text[0].upper()}{text[1:]}."]
-
-
-def _pluralize(count: int, what: str) -> str:
-    return f"{count} {what}{'' if count == 1 else 's'}"
 
 
 def _disabled(resources: Sequence[StatusResource]) -> set[str]:
@@ -429,7 +426,7 @@ def headline(value: Status) -> str:
     words.append("quorate" if cluster["quorate"] else "no quorum")
     words.append(f"DC {cluster['dc']}" if cluster["dc"] else "no DC")
     if "manager" in value and not value["observed"]:
-        words = [_pluralize(counts["nodes"], "node"), "no status"]
+        words = [counted(counts["nodes"], "node"), "no status"]
     uses_watchdogs = any(node["online"] and node.get("watchdog_bites") for node in value["nodes"])
     words.append(_fencing_text(cluster["fencing"], uses_watchdogs=uses_watchdogs))
     return f"{name}: {', '.join(words)}"
@@ -473,7 +470,7 @@ def _node_lines(value: Status, *, full: bool) -> list[str]:
 
         tail = f" ({', '.join(notes)})" if notes else ""
         count = node["running"]
-        load = f", {_pluralize(count, 'resource')}" if node["online"] else ""
+        load = f", {counted(count, 'resource')}" if node["online"] else ""
         state = node["state"] if value["observed"] else "never seen"
         lines.append(f"  {node['name']:<{width}}  {state}{load}{tail}")
     return lines or ["  none"]

@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING, Final
 from pcsx.cib.document import Cib, Version
 from pcsx.errors import Failed
 from pcsx.shell.pacemaker.evidence import Evidence
+from pcsx.shell.sources.source import Source
 
 if TYPE_CHECKING:
-    from pcsx.cib.changes.replica import Change
     from pcsx.protocol import ReplyT, Request
 
 _HINT: Final = "To see what a change would do, add --dry-run. To make it, use pcs or crm."
@@ -21,12 +21,8 @@ def refuse_change() -> Failed:
     return Failed("pcsx only reads a Pacemaker cluster and its reports", _HINT)
 
 
-class PacemakerSource:
+class PacemakerSource(Source):
     """The `Source` whose evidence *read* returns. It is called when that is first needed."""
-
-    live = False
-    old_schema = ""
-    doubt = ""
 
     def __init__(self, read: Callable[[], Evidence]) -> None:
         self._read = read
@@ -44,8 +40,6 @@ class PacemakerSource:
             self._evidence = None
         return self.evidence.cib
 
-    newest = cib
-
     def commit(
         self,
         base: Cib,
@@ -58,19 +52,6 @@ class PacemakerSource:
     ) -> Version:
         """Refuse the change."""
         raise refuse_change()
-
-    def begin_command(self) -> None:
-        """Do nothing, as there is nothing to undo."""
-
-    def hold_changes(self) -> None:
-        """Do nothing, as there are no changes."""
-
-    def changes(self) -> list[Change]:
-        """Return nothing. Pacemaker's changes are derived from its scheduler inputs."""
-        return []
-
-    def settle(self, wait_s: float) -> None:
-        """Do nothing, as no action has been caused."""
 
     def call(self, request: Request[ReplyT], timeout_s: float | None = None) -> ReplyT:
         """Raise `Failed`, as there is no daemon."""

@@ -15,13 +15,13 @@ from pcsx.cib.properties.cluster_options import cluster_options
 from pcsx.cib.resources.left_alone import instances_of, left_alone
 from pcsx.cib.resources.stop_time import needed_by
 from pcsx.client import Client
-from pcsx.common.status_model import FencingCase, StatusReply, leaves
+from pcsx.common.status_model import FencingCase, StatusReply, leaves, resets_without_quorum
 from pcsx.errors import Failed, Finding, NoCluster, PcsxError
 from pcsx.protocol import FenceHistory, GetStatus, QuorumInfo
 from pcsx.shell.change.outage_guard import guard_departure
 from pcsx.shell.change.voter_guard import guard_voters
-from pcsx.shell.context import Source
 from pcsx.shell.core.run import Run
+from pcsx.shell.sources.source import Source
 
 QUORUM_LOST: Final = "quorum-lost"
 """The error code, which is also the code that --force overrides."""
@@ -145,7 +145,6 @@ def staying(status: StatusReply, names: Collection[str]) -> list[str]:
 
 def _consequence(run: Run, status: StatusReply, remaining: list[str]) -> str:
     """Describe what watchdogs or `no-quorum-policy` would do on the *remaining* nodes."""
-    from pcsx.common.status_model import resets_without_quorum
     from pcsx.shell.output.running import running_on
 
     watched = {node["name"] for node in status["nodes"] if resets_without_quorum(node)}

@@ -7,7 +7,6 @@ waits for the nodes' reports. A command that is killed in between leaves a safe 
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Final
@@ -30,6 +29,7 @@ from pcsx.errors import Failed, Finding, PcsxError
 from pcsx.protocol import GetHardware, GetStatus
 from pcsx.readiness.watchdogs import advise_on_fault, check_watchdog, uses_softdog
 from pcsx.shell.change.temporary import commit_step, interruptible, retry
+from pcsx.system.polling import poll
 from pcsx.text.listing import listed
 
 if TYPE_CHECKING:
@@ -167,12 +167,10 @@ def _check_new_member(run: Run) -> Iterator[Finding]:
 
 
 def _is_armed_soon(run: Run, name: str) -> bool:
-    deadline = time.monotonic() + _ARMING_S
-    while time.monotonic() < deadline:
+    for _ in poll(_ARMING_S, _POLL_S):
         nodes = run.source.call(GetStatus())["nodes"]
         if any(node["name"] == name and node["watchdog_ms"] for node in nodes):
             return True
-        time.sleep(_POLL_S)
     return False
 
 
@@ -239,8 +237,7 @@ def _await_reliance(run: Run) -> None:
 
 
 def _await_nodes(run: Run, is_done: Callable[[DaemonNode], bool], failure: str) -> None:
-    deadline = time.monotonic() + _REPORT_TIMEOUT_S
-    while True:
+    for _ in poll(_REPORT_TIMEOUT_S, _POLL_S):
         nodes = retry(lambda: run.source.call(GetStatus()))["nodes"]
         late = [node for node in nodes if not is_done(node)]
         if not late:
@@ -250,10 +247,11 @@ def _await_nodes(run: Run, is_done: Callable[[DaemonNode], bool], failure: str) 
         untrusted = [
             node for node in late if node.get("watchdog_fault") == WatchdogFault.FAILED_TEST
         ]
-        if untrusted or time.monotonic() > deadline:
-            first = (untrusted or late)[0]
-            names = listed([node["name"] for node in untrusted or late])
-            why = ", because of a failed test" if untrusted else ""
-            hint = advise_on_fault(first["name"], first.get("watchdog_fault", ""))
-            raise Failed(f"{names} {failure}{why}", hint)
-        time.sleep(_POLL_S)
+        if untrusted:
+            break
+
+    first = (untrusted or late)[0]
+    names = listed([node["name"] for node in untrusted or late])
+    why = ", because of a failed test" if untrusted else ""
+    hint = advise_on_fault(first["name"], first.get("watchdog_fault", ""))
+    raise Failed(f"{names} {failure}{why}", hint)

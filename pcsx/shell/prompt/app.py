@@ -27,6 +27,7 @@ from prompt_toolkit.output import ColorDepth
 from prompt_toolkit.styles import Style
 
 from pcsx.cib.document import Cib
+from pcsx.cib.editable import unseal
 from pcsx.client import socket_path
 from pcsx.errors import PcsxError, TimedOut
 from pcsx.shell.base import user_dirs
@@ -195,8 +196,6 @@ class Prompt:
         if self.interpreter.is_open:
             self.facts.load(self.interpreter.level.session.workspace.root, self.state.nodes)
         elif document is not None:
-            from pcsx.cib.editable import unseal
-
             self.facts.load(unseal(document), self.state.nodes)
 
     def _new_run(self) -> Run:

@@ -6,7 +6,6 @@ holds a lock on a second file, so an unlocked draft belongs to a shell that has 
 
 from __future__ import annotations
 
-import fcntl
 import hashlib
 import json
 import os
@@ -19,7 +18,7 @@ from pcsx.cib.document import Cib
 from pcsx.cib.state.status import bare
 from pcsx.errors import PcsxError
 from pcsx.shell.base import user_dirs
-from pcsx.system.files import write_atomically
+from pcsx.system.files import try_lock, write_atomically
 
 
 class ShellDraft:
@@ -67,9 +66,7 @@ class ShellDraft:
         """Lock the draft for this shell; return False if another shell holds the lock."""
         if self._lock is None:
             self._lock = os.open(self.path.with_suffix(".lock"), os.O_RDWR | os.O_CREAT, 0o600)
-        try:
-            fcntl.flock(self._lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
+        if not try_lock(self._lock):
             self.release()
         return self._lock is not None
 

@@ -8,6 +8,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
+from pcsx.cib.document import Cib
 from pcsx.cib.properties.cluster_options import cluster_options
 from pcsx.common.lean import dataclass
 from pcsx.errors import PcsxError
@@ -62,7 +63,6 @@ def read_prompt_state(run: Run) -> tuple[PromptState, Cib | None]:
 
 
 def _read_live_state(run: Run) -> tuple[PromptState, Cib]:
-    from pcsx.cib.document import Cib
     from pcsx.protocol import GetStatus
 
     status = run.source.call(GetStatus(), ANSWER_S)

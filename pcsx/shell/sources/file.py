@@ -22,6 +22,7 @@ from pcsx.shell.base.compression import is_packed
 from pcsx.shell.base.files import read_bytes, xml_of
 from pcsx.shell.sources.cib_file import parse_cib_file
 from pcsx.shell.sources.journal import Journal
+from pcsx.shell.sources.source import Source
 from pcsx.system.files import write_atomically
 
 if TYPE_CHECKING:
@@ -35,16 +36,8 @@ _EMPTY: Final = (
 )
 
 
-class FileSource:
-    """A CIB in a file.
-
-    `old_schema` is the schema that it was upgraded from, if any. `doubt` says why a copy may be
-    stale, which never applies to a file.
-    """
-
-    live = False
-    old_schema = ""
-    doubt = ""
+class FileSource(Source):
+    """A CIB in a file."""
 
     def __init__(self, path: str) -> None:
         """Use the file *path*, or standard input for `-`; it is read when it is first needed."""
@@ -61,8 +54,6 @@ class FileSource:
         if cib is not written:
             self.old_schema = written.tree.get("validate-with", "")
         return cib
-
-    newest = cib
 
     def written(self) -> Cib:
         """Return the configuration exactly as it is in the file."""
@@ -148,9 +139,6 @@ class FileSource:
         if self._journal is None:
             self._journal = Journal(Path(os.path.realpath(self.path)))
         return self._journal
-
-    def hold_changes(self) -> None:
-        """Do nothing: a file has no unconfirmed changes."""
 
     def begin_command(self) -> None:
         """Start a new command in the record of changes."""

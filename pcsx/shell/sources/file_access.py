@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from pcsx.cib.document import Cib, Version
 from pcsx.cib.security.subject import Subject
-from pcsx.errors import NotAuthorised
+from pcsx.errors import NotAuthorised, Refused, Severity
 from pcsx.shell.sources.file import FileSource
 from pcsx.system.acting_user import ActingUser, acting_user
 
@@ -32,8 +32,6 @@ class _RestrictedFile(FileSource):
 
         return readable(super().cib(), self._subject)
 
-    newest = cib
-
     def commit(
         self,
         base: Cib,
@@ -47,7 +45,6 @@ class _RestrictedFile(FileSource):
         from pcsx.cib.changes import patch
         from pcsx.cib.security.change_rights import require_change, require_places
         from pcsx.cib.validation.change_check import check_change
-        from pcsx.errors import Refused, Severity
 
         # Writing *new* itself would delete everything that the user may not read.
         unfiltered = super().cib()

@@ -28,6 +28,7 @@ from pcsx.protocol import (
     Request,
     WaitIdle,
 )
+from pcsx.shell.sources.source import Source
 from pcsx.values import score_of
 
 if TYPE_CHECKING:
@@ -106,7 +107,7 @@ def _is_disconnected(client: Client) -> bool:
     return bool(poll.poll(0))
 
 
-class LiveSource:
+class LiveSource(Source):
     """The cluster of the local daemon; the connection is opened on the first request.
 
     `doubt` is empty, or says why the last configuration that was read may be stale.
@@ -114,8 +115,6 @@ class LiveSource:
 
     live = True
     is_daemon = True
-    old_schema = ""
-    doubt = ""
 
     def __init__(
         self,

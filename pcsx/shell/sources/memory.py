@@ -6,18 +6,14 @@ from typing import TYPE_CHECKING
 
 from pcsx.cib.document import Cib, Version
 from pcsx.errors import NoCluster
+from pcsx.shell.sources.source import Source
 
 if TYPE_CHECKING:
-    from pcsx.cib.changes.replica import Change
     from pcsx.protocol import ReplyT, Request
 
 
-class MemorySource:
+class MemorySource(Source):
     """One configuration in memory."""
-
-    live: bool = False
-    old_schema = ""
-    doubt = ""
 
     def __init__(self, cib: Cib) -> None:
         """Start with *cib*."""
@@ -26,8 +22,6 @@ class MemorySource:
     def cib(self) -> Cib:
         """Return the present configuration."""
         return self._cib
-
-    newest = cib
 
     def commit(
         self,
@@ -42,19 +36,6 @@ class MemorySource:
         """Replace the configuration by *new*."""
         self._cib = new
         return new.version
-
-    def begin_command(self) -> None:
-        """Do nothing: a configuration in memory has no history."""
-
-    def hold_changes(self) -> None:
-        """Do nothing: a configuration in memory has no unconfirmed changes."""
-
-    def changes(self) -> list[Change]:
-        """Return nothing: a configuration in memory has no history."""
-        return []
-
-    def settle(self, wait_s: float) -> None:
-        """Do nothing: there is no running cluster to wait for."""
 
     def call(self, request: Request[ReplyT], timeout_s: float | None = None) -> ReplyT:
         """Raise `NoCluster`: there is no daemon to send requests to."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pcsx.catalog.tables import LOCK_MANAGERS
 from pcsx.cib.document import Cib
@@ -13,12 +13,10 @@ from pcsx.cib.nodes.remote import NodeKind, implied_nodes
 from pcsx.cib.nodes.scsi_keys import with_numbered_keys
 from pcsx.cib.properties import attributes
 from pcsx.errors import Finding
+from pcsx.pe.model import Node, WorkingSet
 from pcsx.pe.output.report import shown_role
 from pcsx.shell.output.running import read_now
 from pcsx.shell.preview.change import PlanStep, planned
-
-if TYPE_CHECKING:
-    from pcsx.pe.model import Node, WorkingSet
 
 Locations = Mapping[str, tuple[str, ...]]
 """For each resource, the nodes on which it runs, with its role there."""

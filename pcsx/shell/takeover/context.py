@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-import time
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from typing import TYPE_CHECKING, Final
 
 from pcsx.cib.document import Cib
@@ -118,13 +117,3 @@ def service_error(node: str, task: str, reason: str) -> Finding:
     """Return the error that Pacemaker and Corosync could not *task* (start, stop) on *node*."""
     text = f"cannot {task} Pacemaker and Corosync on {node}: {reason.strip()}"
     return Finding.error("takeover-service", node, text)
-
-
-def wait_until(condition: Callable[[], bool], limit_s: float, step_s: float = 0.2) -> bool:
-    """Wait for at most *limit_s* until *condition* holds; return whether it does."""
-    deadline = time.monotonic() + limit_s
-    while not condition():
-        if time.monotonic() > deadline:
-            return False
-        time.sleep(step_s)
-    return True

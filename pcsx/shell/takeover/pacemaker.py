@@ -17,8 +17,8 @@ from pcsx.protocol import SetupNode
 from pcsx.shell.foreign.corosync_nodes import nodes_of, read_corosync_conf
 from pcsx.shell.pacemaker.tools import call
 from pcsx.shell.takeover.compare import MAINTENANCE, online_nodes, with_maintenance
-from pcsx.shell.takeover.context import wait_until
 from pcsx.system.files import write_atomically
+from pcsx.system.polling import wait_until
 from pcsx.system.processes import PACEMAKER, running_services
 
 _SYSTEMD_DIR: Final = "/run/systemd/system"

@@ -6,8 +6,8 @@ any manager, so problems are only reported.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from typing import TYPE_CHECKING, Final
+from collections.abc import Collection, Iterator, Sequence
+from typing import Final
 
 from pcsx.cib.document import Cib
 from pcsx.cib.nodes.members import members_of
@@ -19,16 +19,12 @@ from pcsx.cib.validation.unsupported_agents import sbd_devices
 from pcsx.errors import Finding, Severity
 from pcsx.protocol import NodeInfo
 from pcsx.shell.agents.runs import run_without_daemon
+from pcsx.shell.preview.change import PlanStep
 from pcsx.shell.takeover import compare, fencing, pacemaker, units
 from pcsx.shell.takeover.context import ACCEPT_ACTIONS, Context, service_error
 from pcsx.shell.takeover.failover import check_failover
 from pcsx.shell.takeover.prediction import as_probed
 from pcsx.values import parse_bool
-
-if TYPE_CHECKING:
-    from collections.abc import Collection
-
-    from pcsx.shell.preview.change import PlanStep
 
 _EMPTY: Final = b"<cib><configuration/></cib>"
 

@@ -22,7 +22,8 @@ from pcsx.shell.foreign.corosync_token import carry_over_timeout
 from pcsx.shell.nodes import sbd_nodes
 from pcsx.shell.procedures.setup import create_cluster
 from pcsx.shell.takeover import carry, compare, pacemaker, preflight
-from pcsx.shell.takeover.context import IDLE_TIMEOUT_S, ROLLBACK_HINT, Context, wait_until
+from pcsx.shell.takeover.context import IDLE_TIMEOUT_S, ROLLBACK_HINT, Context
+from pcsx.system.polling import wait_until
 from pcsx.values import parse_bool
 
 _SETTLE_S: Final = 30.0

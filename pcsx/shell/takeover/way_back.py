@@ -21,14 +21,9 @@ from pcsx.protocol import Destroy, GetStatus, NodeInfo, QuorumInfo, WaitIdle
 from pcsx.shell.nodes import sbd_nodes
 from pcsx.shell.pacemaker import tools
 from pcsx.shell.takeover import carry, compare, export, pacemaker, units
-from pcsx.shell.takeover.context import (
-    ACCEPT_ACTIONS,
-    IDLE_TIMEOUT_S,
-    SERVICE_TIMEOUT_S,
-    Context,
-    wait_until,
-)
+from pcsx.shell.takeover.context import ACCEPT_ACTIONS, IDLE_TIMEOUT_S, SERVICE_TIMEOUT_S, Context
 from pcsx.shell.takeover.prediction import as_probed
+from pcsx.system.polling import wait_until
 from pcsx.values import parse_bool
 
 EITHER_WAY: Final = (

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.tree import Element, configuration, resource
 from pcsx.cib.objects.document import Document
+from pcsx.cib.resources.exclusive import resolve_reference
 from pcsx.errors import Failed, unknown
 from pcsx.shell.output.constraints import TITLES, kind_lines
 from pcsx.text.patterns import BadPattern, compiled
@@ -74,23 +75,12 @@ def _pairs(owners: list[Element], tag: str, config: Element) -> list[list[str]]:
     """Return name, value and a remark for each nvpair in the *tag* sets of *owners*."""
     pairs = []
     for owner in owners:
-        for pair_set in (_resolve_reference(element, config) for element in owner.iterfind(tag)):
+        for pair_set in (resolve_reference(element) for element in owner.iterfind(tag)):
             remarks = ["conditional on a rule"] if pair_set.find("rule") is not None else []
             remarks += [f"from {owner.get('id')}"] if owner is not owners[0] else []
-            for pair in (
-                _resolve_reference(element, config) for element in pair_set.iterfind("nvpair")
-            ):
+            for pair in (resolve_reference(element) for element in pair_set.iterfind("nvpair")):
                 pairs.append([pair.get("name", ""), pair.get("value", ""), ", ".join(remarks)])
     return pairs
-
-
-def _resolve_reference(element: Element, config: Element) -> Element:
-    """Return the element that *element* stands for by `id-ref`, or else *element*."""
-    if (id := element.get("id-ref")) is None:
-        return element
-    return next(
-        (candidate for candidate in config.iter(element.tag) if candidate.get("id") == id), element
-    )
 
 
 def _constraints(cib: Cib, names: set[str], top_id: str) -> Iterator[dict[str, object]]:

@@ -11,12 +11,13 @@ from pcsx.common.status_model import FencingCase
 from pcsx.pe.model import FailedOperation, WorkingSet
 from pcsx.pe.output.report import health_of, instance_counts, node_status
 from pcsx.pe.output.status_details import RESULTS, STATES, shown_attributes
+from pcsx.text.listing import counted
 from pcsx.text.plain_text import one_line
 from pcsx.text.redact import masked
 from pcsx.tools.arguments import Arguments
 from pcsx.tools.crm_ticket import State, granted_at
 from pcsx.tools.fencings import event_status, event_text
-from pcsx.tools.markup import counted, time_text
+from pcsx.tools.markup import time_text
 from pcsx.tools.mon.connectivity import connectivity_remark, expected_scores
 from pcsx.tools.mon.records import RecordedResource, task_of
 from pcsx.tools.mon.resources import ResourceLines, node_line

@@ -20,7 +20,7 @@ from pcsx.cib.properties.cluster_options import (
     QuorumPolicy,
     cluster_options,
 )
-from pcsx.cib.properties.options import CLUSTER, Kind, names_of
+from pcsx.cib.properties.options import CLUSTER, Kind
 from pcsx.cib.resources.stop_time import stop_rules_of
 from pcsx.cib.security import access
 from pcsx.cib.validation.configuration import check
@@ -84,7 +84,7 @@ def test_each_field_is_used_and_the_daemon_uses_only_options_without_rules():
     planners = ("pe/", "readiness/", "change/impact/")
     by_daemon = names & set().union(*(v for k, v in acting.items() if not k.startswith(planners)))
     by_daemon.discard("cluster_delay_ms")  # a margin for answers, which any of its values gives
-    for name in names_of(CLUSTER):
+    for name in (name for name, option in CLUSTER.items() if option.name == name):
         if not (CLUSTER[name].clockless or CLUSTER[name].safer or CLUSTER[name].internal):
             options = cluster_options(cib_of(own(f"{name}={other_value(CLUSTER[name])}")))
             assert {f for f in by_daemon if getattr(options, f) != getattr(DEFAULTS, f)} == set()

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import time
 from contextlib import suppress
-from pathlib import Path
+from functools import partial
 from typing import Final
 from xml.etree import ElementTree
 
@@ -34,16 +34,14 @@ from pcsx.services.job.runner.systemd import (
 )
 from pcsx.services.job.runner.units import derive_plan, install_units, read_timer, remove_units
 from pcsx.services.ocf.call import (
-    FAILED,
     NOT_CONFIGURED,
     NOT_INSTALLED,
     NOT_RUNNING,
     OK,
-    UNKNOWN_ACTION,
     ActionFailed,
     get_parameter,
     is_probe,
-    print_exit_reason,
+    run_action,
 )
 from pcsx.services.ocf.kill import run_killable
 from pcsx.values import parse_duration_ms
@@ -293,22 +291,14 @@ def main(action: str) -> int:
 
 
 def _perform(action: str) -> int:
-    if action == "meta-data":
-        print(Path(__file__).with_name("metadata.xml").read_text(), end="")
-        return OK
+    actions = {name: partial(_perform_with_systemd, name) for name in _ACTIONS}
+    return run_action(action, actions, os.path.dirname(__file__))
 
-    try:
-        if action not in _ACTIONS:
-            raise ActionFailed(f"no such action: '{action}'", UNKNOWN_ACTION)
-        # No unit can be running then, and a failed stop would get the node fenced.
-        if not UNIT_DIRECTORY.is_dir():
-            if action == "stop":
-                return OK
-            raise ActionFailed("systemd is not running on this machine", NOT_INSTALLED)
-        return _ACTIONS[action](os.environ.get("OCF_RESOURCE_INSTANCE", ""))
-    except ActionFailed as error:
-        print_exit_reason(error)
-        return error.code
-    except OSError as error:
-        print_exit_reason(error)
-        return FAILED
+
+def _perform_with_systemd(action: str) -> int:
+    # No unit can be running then, and a failed stop would get the node fenced.
+    if not UNIT_DIRECTORY.is_dir():
+        if action == "stop":
+            return OK
+        raise ActionFailed("systemd is not running on this machine", NOT_INSTALLED)
+    return _ACTIONS[action](os.environ.get("OCF_RESOURCE_INSTANCE", ""))

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import time
 from pathlib import Path
 from typing import Final
 
 from pcsx.services.ocf.call import ActionFailed
+from pcsx.system.polling import poll
 from pcsx.system.programs import run_program
 
 UNIT_DIRECTORY: Final = Path("/run/systemd/system")
@@ -16,16 +16,13 @@ _RETRY_S: Final = 10.0
 def systemctl(*arguments: str, check: bool = True) -> str:
     """Return the output of systemctl. With *check*, retry and then raise `ActionFailed`."""
     # systemd does not answer while it is executed again, and a failed stop would fence the node.
-    deadline_s = time.monotonic() + _RETRY_S
-    while True:
+    for _ in poll(_RETRY_S, _RETRY_S / 20):
         result = run_program(["systemctl", *arguments])
         if not (check and result.returncode):
             return result.stdout
 
-        if time.monotonic() >= deadline_s:
-            reason = " ".join(result.stderr.split()) or f"exit status {result.returncode}"
-            raise ActionFailed(f"systemctl {arguments[0]} failed ({reason})")
-        time.sleep(_RETRY_S / 20)
+    reason = " ".join(result.stderr.split()) or f"exit status {result.returncode}"
+    raise ActionFailed(f"systemctl {arguments[0]} failed ({reason})")
 
 
 def read_properties(unit: str, *names: str) -> dict[str, str]:

@@ -44,6 +44,7 @@ from pcsx.services.ocf.handover import (
     await_success,
 )
 from pcsx.services.ocf.kill import run_killable
+from pcsx.system.polling import wait_until
 from pcsx.text.released_texts import CONFIGURATION_REJECTED
 
 from .cluster import Cluster
@@ -63,7 +64,7 @@ from .recovery import StandbyRecovery
 from .refusal import refuse_moved_addresses
 from .replica import SCORE, SCORE_LAGGING, SCORE_OF_LAST_PRIMARY, SCORE_PAUSED, ReplicaRole
 from .restart import InPlaceRestart
-from .server import LOCKED, OPEN_S, LocalServer, wait
+from .server import LOCKED, OPEN_S, LocalServer
 from .slots import UserSlots
 from .switchover import SWITCHOVER_ARCHIVE_S, prepare_shutdown, shut_down_for_switchover
 from .trial import try_settings
@@ -138,7 +139,9 @@ class Agent:
                 try:
                     StandbyRecovery(server).start(record)
                     if server.is_open():
-                        wait(lambda: server.sql("SELECT pg_last_wal_receive_lsn()") != [[""]], 2)
+                        wait_until(
+                            lambda: server.sql("SELECT pg_last_wal_receive_lsn()") != [[""]], 2
+                        )
                 except ActionFailed:
                     is_locked = server.is_open() and server.is_marked(LOCKED)
                     if not is_locked and not self.replica.mark_if_corrupt(is_starting=True):
@@ -267,7 +270,7 @@ class Agent:
             raise
         except ActionFailed as error:
             is_busy = explain_busy(self.server, str(error))
-            wait(self._is_responding_or_down, 2 if is_busy else self.parameters.timeout_s / 2)
+            wait_until(self._is_responding_or_down, 2 if is_busy else self.parameters.timeout_s / 2)
         try:
             return check()
         except ActionFailed as error:
@@ -290,7 +293,7 @@ class Agent:
             self.cluster.report(*self.primary.check(may_act=False))
             return OK
 
-        if self.rebuild.is_running() or not wait(self.server.is_open, OPEN_S):
+        if self.rebuild.is_running() or not wait_until(self.server.is_open, OPEN_S):
             self.cluster.report(None, self.rebuild.progress("is replaying its WAL"))
             raise ActionFailed("this replica is not ready")
 

@@ -24,13 +24,14 @@ from pcsx.services.ocf.background import BackgroundJob
 from pcsx.services.ocf.call import ActionFailed
 from pcsx.services.ocf.files import read, remove, write
 from pcsx.system.files import sync
+from pcsx.system.polling import wait_until
 
 from .archive_gaps import ARCHIVED_LIST, ArchiveGaps
 from .evidence import DataEvidence
 from .health import RECHECK_S, age_of
 from .peers import PeerServers
 from .rules import forks_of, lsn_of
-from .server import LocalServer, wait
+from .server import LocalServer
 from .wal import (
     WalPoint,
     format_lsn,
@@ -394,7 +395,9 @@ class WalArchive:
             remove(f"{self._status}/{name}.done")
             write(f"{self._status}/{name}.ready", "")
         self._server.reload()  # wakes the archiver
-        wait(lambda: self._server.is_replica() or not names & set(self._ready_files()), OVERDUE_S)
+        wait_until(
+            lambda: self._server.is_replica() or not names & set(self._ready_files()), OVERDUE_S
+        )
         done = names & set(self._files_marked(".done"))
         if not self._server.is_replica():  # a standby marks files as done without archiving them
             self._dequeue(done)

@@ -13,6 +13,7 @@ from typing import Final, NamedTuple
 
 from pcsx.common.health import warning
 from pcsx.services.ocf.call import ActionFailed
+from pcsx.system.polling import wait_until
 
 from . import election, rules
 from .cluster import FORCE, Cluster
@@ -21,7 +22,7 @@ from .hooks import RestoreWatch
 from .lag import required_position
 from .peers import PeerServers
 from .rules import NO_NODES, DatabaseRecord, Nodes, WalPosition
-from .server import LocalServer, wait
+from .server import LocalServer
 
 REQUIRED_WAIT_S: Final = 10
 """How long a promotion waits for the servers without which it is unsafe."""
@@ -244,7 +245,7 @@ class PromotionCandidate:
             own = self._peers.survey([self._me]).get(self._me)
             return own is not None and own.position >= target
 
-        if not wait(has_caught_up, self._server.parameters.timeout_s / 2):
+        if not wait_until(has_caught_up, self._server.parameters.timeout_s / 2):
             reason = f"cannot fetch the latest commits from {source}: {self._server.last_error()}"
             self._cluster.report(None, warning(reason))
             raise ActionFailed(reason)

@@ -22,11 +22,12 @@ from pcsx.common.health import AgentHealth, critical, warning
 from pcsx.services.ocf.background import BackgroundJob
 from pcsx.services.ocf.call import FAILED_PROMOTED, ActionFailed, as_caller
 from pcsx.services.ocf.files import read, write
+from pcsx.system.polling import wait_until
 
 from . import rules
 from .cluster import Cluster
 from .health import explain_busy, list_tablespaces
-from .server import LocalServer, quoted, reason_in, rows_of, wait
+from .server import LocalServer, quoted, reason_in, rows_of
 
 BOUND_S: Final = 5
 """How long a connection, a commit or a write to the disk can take before it counts as failed."""
@@ -107,7 +108,7 @@ class CommitWatch:
                 self._track("test", "running")
                 with open(self._disk_error, "wb", buffering=0) as errors:
                     self._job.start(lambda: errors.write(self._write_to_disks().encode()))
-                if wait(lambda: not self._job.is_running(), BOUND_S):
+                if wait_until(lambda: not self._job.is_running(), BOUND_S):
                     self._track("test", "")
                     return 0
         return self._track("test")
@@ -143,7 +144,9 @@ class CommitWatch:
             self._track("test", "")
 
         hanging_s = self.test_disks()
-        return bool(hanging_s) and not wait(lambda: not self._is_testing(), seconds - hanging_s)
+        return bool(hanging_s) and not wait_until(
+            lambda: not self._is_testing(), seconds - hanging_s
+        )
 
     def _is_testing(self) -> bool:
         with as_caller():

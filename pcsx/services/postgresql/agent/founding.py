@@ -14,6 +14,7 @@ import signal
 from pcsx.services.ocf.call import NOT_INSTALLED, ActionFailed, as_caller, get_parameter
 from pcsx.services.ocf.files import read
 from pcsx.system.files import sync
+from pcsx.system.polling import wait_until
 
 from .adoption import RECOVERY_LEFTOVERS, adoption_error
 from .cluster import Cluster
@@ -23,7 +24,7 @@ from .networks import find_routed_networks
 from .parameters import VERSION_MIN
 from .role import create_role
 from .rules import NO_NODES, DatabaseRecord
-from .server import CREATED, LocalServer, wait
+from .server import CREATED, LocalServer
 from .settings import parse_file, unmet_requirement
 
 
@@ -110,7 +111,7 @@ def stop_for_adoption(server: LocalServer, cluster: Cluster) -> None:
         server.unit.take_out(pid)
         # An immediate shutdown would empty the unlogged tables, so this never escalates to one.
         os.kill(pid, signal.SIGINT)
-    if not wait(lambda: not server.postmaster(), server.parameters.timeout_s * 0.7):
+    if not wait_until(lambda: not server.postmaster(), server.parameters.timeout_s * 0.7):
         raise ActionFailed(f"the server in {server.data} is still shutting down")
 
 

@@ -15,8 +15,9 @@ from typing import Final
 
 from pcsx.services.ocf.call import ActionFailed
 from pcsx.services.ocf.files import read
+from pcsx.system.polling import wait_until
 
-from .server import OPEN_S, LocalServer, wait
+from .server import OPEN_S, LocalServer
 
 RESTORE_S: Final = 10
 """How long a promotion waits for `restore_command` while replay does not advance."""
@@ -30,7 +31,7 @@ def tolerating_exit(server: LocalServer) -> Iterator[None]:
     try:
         yield
     except ActionFailed:
-        if not wait(lambda: not server.postmaster(), EXIT_S):
+        if not wait_until(lambda: not server.postmaster(), EXIT_S):
             raise
 
 

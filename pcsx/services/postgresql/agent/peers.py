@@ -10,12 +10,13 @@ from typing import Final
 
 from pcsx.services.ocf.call import ActionFailed
 from pcsx.services.ocf.tls import wants_tls
+from pcsx.system.polling import wait_until
 
 from .cluster import Cluster
 from .evidence import STATE_FILE, parse_state
 from .parameters import ROLE
 from .rules import NO_NODES, Nodes, WalPosition, forks_of, lsn_of
-from .server import LocalServer, literal, output_of, quoted, rows_of, wait
+from .server import LocalServer, literal, output_of, quoted, rows_of
 from .wal import locate_segment, parse_point, parse_segment
 
 RESPONSE_TIMEOUT_S: Final = 1.0
@@ -106,12 +107,12 @@ class PeerServers:
             )
 
         # First wait for this node's own server, and then for the others.
-        wait(lambda: collect() or self._me not in pending, 10 * RESPONSE_TIMEOUT_S)
+        wait_until(lambda: collect() or self._me not in pending, 10 * RESPONSE_TIMEOUT_S)
 
         # If this machine is overloaded, its own server is slow too, and the others get more time.
         local_time_s = time.monotonic() - start_s
         extra_s = max(RESPONSE_TIMEOUT_S - local_time_s, _OVERLOAD_FACTOR * local_time_s)
-        wait(collect, min(extra_s, 5 * RESPONSE_TIMEOUT_S))
+        wait_until(collect, min(extra_s, 5 * RESPONSE_TIMEOUT_S))
 
         for process in pending.values():
             process.kill()

@@ -15,6 +15,7 @@ from typing import Final
 from pcsx.common.health import AgentHealth, critical, format_offset, warning
 from pcsx.services.ocf.call import FAILED_PROMOTED, ActionFailed
 from pcsx.services.ocf.files import write
+from pcsx.system.polling import wait_until
 
 from . import election, role, rules
 from .archive import WalArchive
@@ -28,7 +29,7 @@ from .lag import track_lag
 from .peers import PeerServers
 from .policy import read_policy
 from .rules import NO_NODES, DatabaseRecord, Nodes, SyncSetting
-from .server import CREATED, LocalServer, literal, wait
+from .server import CREATED, LocalServer, literal
 from .synchronous import Senders, SynchronousStandbys
 from .wal import WalPoint
 from .wal_commands import find_unused_timeline
@@ -161,7 +162,7 @@ class PrimaryRole:
         # A request that arrives just after a reload finds the startup process about to sleep for
         # `wal_retrieve_retry_interval`, a second of downtime. Another reload wakes it.
         for delay_s in (0.03, 0.07, 0.15, 0.3):
-            if wait(lambda: not server.is_replica(), delay_s):
+            if wait_until(lambda: not server.is_replica(), delay_s):
                 break
             server.reload()
 
@@ -182,7 +183,7 @@ class PrimaryRole:
                 )[0][0]
             return bool(wal_file)
 
-        if not wait(is_done, self._parameters.timeout_s):
+        if not wait_until(is_done, self._parameters.timeout_s):
             raise ActionFailed("the promotion did not finish in time")
         return int(wal_file[:8], 16)  # a WAL file's name begins with its timeline
 
@@ -240,7 +241,7 @@ class PrimaryRole:
             complete.update(node for node, wal in answers.items() if wal.position > last)
             return bool(complete) and successors <= complete
 
-        if wait(has_arrived, LAST_WAL_WAIT_S) and candidates <= complete:
+        if wait_until(has_arrived, LAST_WAL_WAIT_S) and candidates <= complete:
             return
         if self._cluster.newest_record() == record:
             # List only one, because a promotion waits for all that are listed.

@@ -12,11 +12,12 @@ from typing import Final
 
 from pcsx.services.ocf.call import ActionFailed, as_caller
 from pcsx.services.ocf.files import read, remove, write
+from pcsx.system.polling import wait_until
 
 from .evidence import DataEvidence
 from .health import age_of, check_disks
 from .rules import DatabaseRecord
-from .server import LAUNCHED, NOT_STREAMING, OPEN_S, LocalServer, wait
+from .server import LAUNCHED, NOT_STREAMING, OPEN_S, LocalServer
 from .settings import format_file
 from .wal_commands import is_fatal, is_in_archive
 
@@ -112,7 +113,7 @@ class StandbyRecovery:
     def has_replay_failed(self, *, is_starting: bool) -> bool:
         """Return whether the standby has exited because it cannot replay its WAL."""
         server = self._server
-        wait(lambda: not server.postmaster(), 2 if is_starting else 0)
+        wait_until(lambda: not server.postmaster(), 2 if is_starting else 0)
         # A postmaster writes its options once it has its configuration, memory and ports. One that
         # was killed leaves its PID file behind.
         launch = read(f"{server.state_dir}/{LAUNCHED}")

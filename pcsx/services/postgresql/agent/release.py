@@ -21,6 +21,7 @@ from pcsx.services.ocf.handover import (
 )
 from pcsx.services.ocf.server_unit import service_of
 from pcsx.system.files import sync
+from pcsx.system.polling import wait_until
 
 from .access import ACCESS_QUERY, judge_access
 from .archive import ARCHIVE_SLOT, has_inherited_wal
@@ -30,7 +31,7 @@ from .evidence import STATE_FILE, DataEvidence
 from .parameters import ROLE
 from .role import UNLOGGED_SESSION
 from .rules import slot_of
-from .server import FALLBACK, NO_SOURCE, OPEN_S, LocalServer, literal, wait
+from .server import FALLBACK, NO_SOURCE, OPEN_S, LocalServer, literal
 from .settings import TIMELINE_FILTER, format_file, parse_file
 from .switchover import prepare_shutdown, shut_down_for_switchover
 
@@ -177,7 +178,7 @@ class ServerRelease:
             raise ActionFailed(f"the server would not start with its own files ({error})")
 
         # Only the agent archives these files. After a switchover, that takes a few seconds.
-        if not wait(lambda: not has_inherited_wal(server), min(VERIFY_S, self._step_s)):
+        if not wait_until(lambda: not has_inherited_wal(server), min(VERIFY_S, self._step_s)):
             raise ActionFailed(
                 "WAL from before the last promotion has not been archived yet, and a release "
                 "would leave a gap in the archive. For details, run pcsx status"
@@ -335,6 +336,6 @@ class ServerRelease:
                 stdout=output,
                 stderr=output,
             )
-        wait(lambda: child.poll() is not None or server.is_open(), self._step_s)
+        wait_until(lambda: child.poll() is not None or server.is_open(), self._step_s)
         if child.poll() is not None:
             raise ActionFailed(f"PostgreSQL did not start ({server.last_error()}); see {log}")

@@ -16,6 +16,7 @@ from pcsx.common.health import AgentHealth, Condition, format_offset, warning
 from pcsx.services.ocf.call import ActionFailed
 from pcsx.services.ocf.files import read, write
 from pcsx.services.ocf.tls import wants_tls
+from pcsx.system.polling import wait_until
 
 from . import election, rules
 from .archive import ARCHIVE_SLOT, WalArchive
@@ -30,7 +31,7 @@ from .policy import read_policy
 from .rebuild import Rebuild, Rewind
 from .recovery import EXITED, StandbyRecovery
 from .rules import DatabaseRecord, WalPosition
-from .server import LOCKED, LocalServer, literal, wait
+from .server import LOCKED, LocalServer, literal
 from .wal import WalPoint, streamed_segment
 
 SCORE_PAUSED: Final = 10
@@ -475,7 +476,7 @@ class ReplicaRole:
         """Wait briefly for WAL to arrive. If none does, say why, or begin a rebuild."""
         server = self._server
         primary = record.primary
-        if wait(lambda: self._read_receiver(primary), 1):
+        if wait_until(lambda: self._read_receiver(primary), 1):
             receiver = self._read_receiver(primary)
             if receiver:
                 return self._describe(record, receiver, may_act=True)

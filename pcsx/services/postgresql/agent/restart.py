@@ -7,8 +7,9 @@ from typing import Final
 
 from pcsx.services.ocf.call import ActionFailed, get_parameter
 from pcsx.services.ocf.files import read
+from pcsx.system.polling import wait_until
 
-from .server import FALLBACK, OPEN_S, LocalServer, wait
+from .server import FALLBACK, OPEN_S, LocalServer
 from .settings import STANDBY_LIMITS
 from .startup import recorded_limits
 from .switchover import prepare_shutdown, shut_down_for_switchover
@@ -69,7 +70,7 @@ class InPlaceRestart:
             )
         if replication_before:
             seconds = min(step_s, RECONNECT_S)
-            wait(
+            wait_until(
                 lambda: server.is_open() and server.sql(replication_query) == replication_before,
                 seconds,
             )

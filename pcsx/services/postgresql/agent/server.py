@@ -12,8 +12,7 @@ import os
 import re
 import signal
 import subprocess
-import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 from pcsx.services.ocf.call import NOT_INSTALLED, ActionFailed
@@ -21,8 +20,10 @@ from pcsx.services.ocf.files import read, remove, write
 from pcsx.services.ocf.kill import kill_processes
 from pcsx.services.ocf.server_unit import ServerUnit
 from pcsx.system.files import write_atomically
+from pcsx.system.polling import wait_until
 from pcsx.system.process_state import (
     parent_of,
+    send_signal,
 )
 from pcsx.system.programs import run_program
 
@@ -115,18 +116,6 @@ synchronous_standby_names = {replicas}
 def literal(text: str) -> str:
     """Return *text* as an SQL string literal."""
     return "E" + quoted(text).replace("\\'", "''")
-
-
-def wait(condition: Callable[[], object], seconds: float) -> bool:
-    """Poll *condition* for up to *seconds*; return whether it became true."""
-    deadline_s = time.monotonic() + seconds
-    delay_s = 0.005
-    while not condition():
-        if time.monotonic() > deadline_s:
-            return False
-        time.sleep(delay_s)
-        delay_s = min(delay_s * 1.1, 0.2)  # so a wait overshoots by at most 10 %
-    return True
 
 
 class LocalServer:
@@ -575,8 +564,8 @@ class LocalServer:
                 stderr=log,
             )
 
-        wait(lambda: child.poll() is not None or self.postmaster(), self.parameters.timeout_s)
-        wait(lambda: child.poll() is not None or self.is_open(), seconds)
+        wait_until(lambda: child.poll() is not None or self.postmaster(), self.parameters.timeout_s)
+        wait_until(lambda: child.poll() is not None or self.is_open(), seconds)
         if child.poll() is not None:
             raise ActionFailed(f"PostgreSQL did not start: {self.last_error()}")
         if self.is_open():
@@ -590,7 +579,7 @@ class LocalServer:
         if not (postmaster := self.postmaster()):
             return
         send_signal([postmaster], signal.SIGINT)
-        if not wait(lambda: self._status() == "stopping" or not self.postmaster(), HUNG_S):
+        if not wait_until(lambda: self._status() == "stopping" or not self.postmaster(), HUNG_S):
             send_signal(self.processes(), signal.SIGKILL)
 
     def stop(self, seconds: float) -> None:
@@ -611,21 +600,21 @@ class LocalServer:
                 send_signal(self.processes(), signal.SIGKILL)
 
         signal_server(signal.SIGINT)
-        if wait(is_down, seconds * 0.3):
+        if wait_until(is_down, seconds * 0.3):
             return
 
         # An archiver with a backlog stops after its present file. The immediate shutdown would
         # interrupt its command, and leave a partial file in the archive.
         send_signal(self._archivers(), signal.SIGTERM)
-        if wait(is_down, seconds * 0.3):
+        if wait_until(is_down, seconds * 0.3):
             return
 
         signal_server(signal.SIGQUIT)
-        if wait(is_down, seconds * 0.15):
+        if wait_until(is_down, seconds * 0.15):
             return
 
         send_signal(self.processes(), signal.SIGKILL)
-        if not wait(is_down, seconds * 0.15):
+        if not wait_until(is_down, seconds * 0.15):
             raise ActionFailed("PostgreSQL's processes did not exit; a disk may be hung")
 
     def kill(self) -> None:
@@ -674,13 +663,6 @@ def _read_proc(pid: str, name: str) -> str:
     with contextlib.suppress(OSError):  # the process may have exited
         return read(f"/proc/{pid}/{name}")
     return ""
-
-
-def send_signal(pids: Sequence[int], signal_number: signal.Signals) -> None:
-    """Send a signal to those of *pids* that still exist."""
-    for pid in pids:
-        with contextlib.suppress(ProcessLookupError):
-            os.kill(pid, signal_number)
 
 
 def _has_reliable_syncfs() -> bool:

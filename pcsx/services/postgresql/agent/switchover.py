@@ -14,9 +14,11 @@ from collections.abc import Collection
 from typing import Final
 
 from pcsx.services.ocf.call import ActionFailed
+from pcsx.system.polling import wait_until
+from pcsx.system.process_state import send_signal
 
 from .parameters import ROLE
-from .server import LocalServer, send_signal, wait
+from .server import LocalServer
 
 GRACE_S: Final = 0.5
 """How long the shutdown waits for other replication clients, and then for the archiver."""
@@ -50,7 +52,7 @@ def prepare_shutdown(server: LocalServer, seconds: float, archive_s: float = mat
 
     if archivers:
         remaining_s = min(deadline_s - time.monotonic(), archive_s)
-        wait(lambda: not server.sql(_BUSY_ARCHIVER), remaining_s)
+        wait_until(lambda: not server.sql(_BUSY_ARCHIVER), remaining_s)
 
 
 def shut_down_for_switchover(
@@ -84,11 +86,13 @@ def shut_down_for_switchover(
         # A walsender exits once its replica has flushed the shutdown checkpoint.
         return not processes & senders and server.control()["Database cluster state"] == "shut down"
 
-    if wait(is_down, GRACE_S) or not wait(lambda: is_down() or has_sent_all_wal(), seconds):
+    if wait_until(is_down, GRACE_S) or not wait_until(
+        lambda: is_down() or has_sent_all_wal(), seconds
+    ):
         return
 
-    if not wait(is_down, GRACE_S):
+    if not wait_until(is_down, GRACE_S):
         # A hung `archive_command` survives this. Killing it could leave a partial file behind.
         send_signal(sorted(archivers & set(server.processes())), signal.SIGKILL)
-        if not wait(is_down, 4 * GRACE_S) and server.postmaster():
+        if not wait_until(is_down, 4 * GRACE_S) and server.postmaster():
             send_signal([postmaster], signal.SIGQUIT)

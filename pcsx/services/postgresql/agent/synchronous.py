@@ -16,12 +16,13 @@ from typing import Final, NamedTuple
 from pcsx.services.ocf.background import BackgroundJob
 from pcsx.services.ocf.call import ActionFailed
 from pcsx.services.ocf.files import read, remove
+from pcsx.system.polling import wait_until
 
 from . import rules
 from .cluster import Cluster
 from .parameters import ROLE
 from .rules import DatabaseRecord, SyncSetting
-from .server import LocalServer, wait
+from .server import LocalServer
 from .wal import PAGE_BYTES
 
 PROOF_TIMEOUT_S: Final = 2
@@ -134,7 +135,7 @@ class SynchronousStandbys:
 
     def _apply_setting(self, setting: SyncSetting) -> None:
         self._server.configure(replicas=setting.nodes, quorum=setting.quorum)
-        if not wait(
+        if not wait_until(
             lambda: Senders(self._server, ()).text == rules.setting_text(*setting), PROOF_TIMEOUT_S
         ):
             raise ActionFailed(
@@ -152,12 +153,12 @@ class SynchronousStandbys:
         if len(current.ends) < setting.quorum or current.impostors:
             return False
         # A walsender that has not read the setting still releases commits for another standby.
-        if not wait(lambda: senders().counts_only(setting.nodes), PROOF_TIMEOUT_S):
+        if not wait_until(lambda: senders().counts_only(setting.nodes), PROOF_TIMEOUT_S):
             return False
         if was_alone and not self._has_checkpointer_reloaded(current.loaded_at):
             return False
         end = senders().flushed
-        return wait(
+        return wait_until(
             lambda: _nth_highest(senders().ends.values(), setting.quorum) >= end, PROOF_TIMEOUT_S
         )
 
@@ -192,5 +193,5 @@ class SynchronousStandbys:
                     stdout=output,
                     stderr=subprocess.DEVNULL,
                 )
-            wait(lambda: not job.is_running(), PROOF_TIMEOUT_S)
+            wait_until(lambda: not job.is_running(), PROOF_TIMEOUT_S)
         return is_done()

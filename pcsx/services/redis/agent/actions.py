@@ -7,12 +7,12 @@ import json
 import os
 import re
 import time
+from functools import partial
 from typing import Final
 
 from pcsx.common.health import AgentHealth, critical, warning
 from pcsx.services.ocf import call as ocf
-from pcsx.services.ocf import files
-from pcsx.services.ocf.call import ActionFailed, get_parameter, print_exit_reason
+from pcsx.services.ocf.call import ActionFailed, get_parameter
 from pcsx.services.ocf.handover import (
     HANDOVER_ACTIONS,
     VERIFY_S,
@@ -25,6 +25,7 @@ from pcsx.services.ocf.kill import run_killable
 from pcsx.services.ocf.tls import check_encryption, wants_tls
 from pcsx.services.redis.adapter import describe_error, describe_server
 from pcsx.services.redis.config import renamed_commands
+from pcsx.system.polling import wait_until
 
 from .access import find_lockout
 from .client import Info, LocalClient, NoAnswer, Rejected
@@ -43,7 +44,7 @@ from .history import (
 )
 from .isolation import IsolationWatcher
 from .ownership import is_independent
-from .process import NOBODY, YES_NO, ServerProcess, wait
+from .process import NOBODY, YES_NO, ServerProcess
 from .snapshot import save_snapshot, saves_at_shutdown
 from .users import compare_users, describe_users
 
@@ -140,7 +141,7 @@ class RedisAgent:
                 is_aof = convert_snapshot(self.server, self.timeout_s / 3)
             self.server.start(self._is_responding, self.timeout_s / 2, is_aof=is_aof)
             with contextlib.suppress(NoAnswer, Rejected):
-                wait(lambda: self._observe()["loading"] == "0", 1)
+                wait_until(lambda: self._observe()["loading"] == "0", 1)
             self.history.must_convert = is_aof != self.server.uses_aof
 
         # A promotion may come before the first monitor, which reports any fault.
@@ -385,7 +386,7 @@ class RedisAgent:
         """Return whether someone has promoted it in maintenance mode, in place of the primary."""
         # Without `replicaof` in the file, it may merely have been started, with old data or none.
         is_deliberate = "replicaof" in self.server.settings
-        return is_deliberate and wait(lambda: self._find_primaries().keys() <= {self.node}, 5)
+        return is_deliberate and wait_until(lambda: self._find_primaries().keys() <= {self.node}, 5)
 
     def _find_primaries(self) -> dict[str, DataCopy]:
         return {
@@ -477,7 +478,7 @@ class RedisAgent:
 
         self._publish(self.history.copy._replace(phase="following"))  # no longer final
         self.client.call("REPLICAOF", node, port)
-        wait(lambda: self.client.info()["master_link_status"] == "up", wait_s)
+        wait_until(lambda: self.client.info()["master_link_status"] == "up", wait_s)
         self._observe()
 
     def _try_tls(self, node: str) -> None:
@@ -513,7 +514,7 @@ class RedisAgent:
 
     def _receives_more(self) -> bool:
         before = self.history.copy.position
-        return wait(lambda: self._observe() and self.history.copy.position > before, 1)
+        return wait_until(lambda: self._observe() and self.history.copy.position > before, 1)
 
     def _elect(self, waited_min_s: float = 0) -> ElectionResult:
         record, chosen = self.cluster.read_record()
@@ -523,7 +524,7 @@ class RedisAgent:
 
     def _await_election(self) -> ElectionResult:
         """Return the result once all final offsets are known. A loser withdraws its score."""
-        wait(lambda: not self._elect().pending, PEER_WAIT_S)
+        wait_until(lambda: not self._elect().pending, PEER_WAIT_S)
         if not (result := self._elect()).is_allowed:
             self.cluster.report(None, self._explain(result))
         return result
@@ -589,7 +590,7 @@ class RedisAgent:
             return self.stop()  # a failure would hide the crash, which the monitor reports
 
         try:
-            wait(lambda: self._is_hung() or self._is_responding(), self.timeout_s / 5)
+            wait_until(lambda: self._is_hung() or self._is_responding(), self.timeout_s / 5)
             drops_replicas = self.info.get("redis_version", "").startswith("6.")
             if drops_replicas:
                 self._feed_replicas()
@@ -622,12 +623,12 @@ class RedisAgent:
 
         def catches_up() -> bool:
             lag = sum(read_lags())
-            return lag > 0 and wait(lambda: sum(read_lags()) < lag, _ACKNOWLEDGE_S)
+            return lag > 0 and wait_until(lambda: sum(read_lags()) < lag, _ACKNOWLEDGE_S)
 
         with contextlib.suppress(Rejected):  # the election still protects the last writes
             pause_ms = self.timeout_s * 500  # half of the timeout
             self.client.call("CLIENT", "PAUSE", f"{pause_ms:.0f}", "WRITE")
-            wait(lambda: not catches_up(), self.timeout_s / 3)
+            wait_until(lambda: not catches_up(), self.timeout_s / 3)
 
 
 def _hand_over(agent: RedisAgent, action: str) -> int | None:
@@ -744,27 +745,21 @@ def main(action: str) -> int:
 
 
 def _perform(action: str) -> int:
-    if action == "meta-data":
-        print(files.read(f"{os.path.dirname(__file__)}/metadata.xml"), end="")
-        return ocf.OK
+    actions = {name: partial(_dispatch, name) for name in (*_ACTIONS, *HANDOVER_ACTIONS)}
+    return ocf.run_action(action, actions, os.path.dirname(__file__))
 
-    try:
-        if action not in (*_ACTIONS, *HANDOVER_ACTIONS):
-            raise ActionFailed(f"no such action: '{action}'", ocf.UNKNOWN_ACTION)
 
-        agent = RedisAgent()
-        if action not in ("validate-all", *HANDOVER_ACTIONS):
-            agent.phase = agent.marker.read_phase()
+def _dispatch(action: str) -> int:
+    agent = RedisAgent()
+    if action not in ("validate-all", *HANDOVER_ACTIONS):
+        agent.phase = agent.marker.read_phase()
 
-        code = None
-        if agent.phase or action in HANDOVER_ACTIONS:
-            code = _hand_over(agent, action)
-        elif action != "validate-all":
-            code = _spare_independent_data(agent, action)
-        if code is not None:
-            return code
+    code = None
+    if agent.phase or action in HANDOVER_ACTIONS:
+        code = _hand_over(agent, action)
+    elif action != "validate-all":
+        code = _spare_independent_data(agent, action)
+    if code is not None:
+        return code
 
-        return int(getattr(agent, _ACTIONS[action])())
-    except (ActionFailed, OSError) as error:
-        print_exit_reason(error)
-        return error.code if isinstance(error, ActionFailed) else ocf.FAILED
+    return int(getattr(agent, _ACTIONS[action])())

@@ -19,13 +19,14 @@ from pcsx.services.ocf.handover import ExistingServer, no_server
 from pcsx.services.ocf.server_unit import describe_start_at_boot
 from pcsx.services.ocf.tls import wants_tls
 from pcsx.services.redis.config import renamed_commands, value_of
+from pcsx.system.polling import wait_until
 
 from .access import find_lockout
 from .client import Info, LocalClient, NoAnswer, Rejected
 from .encryption import MANAGED_SETTINGS
 from .history import is_claimed
 from .ownership import has_keys, has_stored_data
-from .process import NOBODY, ServerProcess, wait
+from .process import NOBODY, ServerProcess
 
 _VERSION_MIN: Final = (6, 2)
 """Earlier releases cannot pause only the writes, which a switchover without loss needs."""
@@ -251,7 +252,7 @@ def _scratch_server(server: ServerProcess) -> Iterator[LocalClient]:
         ) as child:
             try:
                 client = LocalClient(server.settings, "", f"{directory}/socket")
-                wait(lambda: child.poll() is not None or _is_listening(client), 10)
+                wait_until(lambda: child.poll() is not None or _is_listening(client), 10)
                 if child.poll() is not None:
                     raise NoAnswer(f"Redis has exited with status {child.returncode}")
                 yield client

@@ -23,6 +23,7 @@ from typing import Final, NamedTuple
 from pcsx.services.ocf.call import ActionFailed, as_caller
 from pcsx.services.ocf.files import read, remove, write
 from pcsx.system.detach import run_detached
+from pcsx.system.files import try_lock
 
 from .client import Info, LocalClient, NoAnswer, Rejected
 
@@ -140,11 +141,8 @@ class IsolationWatcher:
             until_s = time.monotonic() + seconds
             os.utime(lock.fileno(), (until_s, until_s))
 
-            try:
-                fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-            except BlockingIOError:  # it is running
-                return
-            run_detached(watch, only_files=[lock.fileno()])
+            if try_lock(lock.fileno()):  # otherwise it is running
+                run_detached(watch, only_files=[lock.fileno()])
 
     def watch(self, client: LocalClient, port: str, confirm: Callable[[], bool]) -> None:
         """Guard the server until it exits or is demoted. *confirm* proves that it has quorum."""

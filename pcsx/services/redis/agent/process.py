@@ -18,6 +18,7 @@ from pcsx.services.ocf.files import read, read_exactly, remove
 from pcsx.services.ocf.kill import kill_processes
 from pcsx.services.ocf.server_unit import ServerUnit
 from pcsx.services.redis.config import value_of
+from pcsx.system.polling import wait_until
 from pcsx.system.process_state import (
     ProcessState,
     read_process,
@@ -34,16 +35,6 @@ _GUARD: Final = f"""# Written by pcsx. Whoever starts this server, it is read-on
 # promotes it. To run it without the cluster, delete the next line.
 replicaof {" ".join(NOBODY)}
 """
-
-
-def wait(condition: Callable[[], object], seconds: float) -> bool:
-    """Return whether *condition* holds within *seconds*."""
-    start_s = time.monotonic()
-    while not condition():
-        if (waited_s := time.monotonic() - start_s) >= seconds:
-            return False
-        time.sleep(min(0.005 + waited_s / 10, 0.2))
-    return True
 
 
 def _read_main_thread(pid: str) -> ProcessState | None:
@@ -251,7 +242,7 @@ class ServerProcess:
         )
 
         self._remember(str(child.pid))
-        wait(lambda: child.poll() is not None or is_ready(), seconds)
+        wait_until(lambda: child.poll() is not None or is_ready(), seconds)
 
         if child.poll() is not None:
             # The server quotes an invalid line, which may contain the password.
@@ -274,7 +265,7 @@ class ServerProcess:
                 os.kill(pid, signal.SIGKILL if is_late else signal.SIGTERM)
                 if is_late:  # a child that is saving would replace the files of the next server
                     os.killpg(pid, signal.SIGKILL)
-            wait(lambda: not self._stat(), 1)
+            wait_until(lambda: not self._stat(), 1)
         if self._stat():
             raise ActionFailed("Redis is still running after SIGKILL")
 

@@ -13,12 +13,13 @@ from pcsx.services.ocf.call import ActionFailed, as_caller, get_parameter
 from pcsx.services.ocf.files import read, remove, write
 from pcsx.services.ocf.handover import ReleasedServer
 from pcsx.services.redis.adapter import describe_error, describe_server
+from pcsx.system.polling import wait_until
 
 from .access import find_lockout
 from .client import Info, LocalClient, NoAnswer, Rejected
 from .encryption import ReplicationTls
 from .history import count_keys
-from .process import NOBODY, ServerProcess, wait
+from .process import NOBODY, ServerProcess
 from .snapshot import save_snapshot
 
 
@@ -151,7 +152,7 @@ class RedisRelease:
         if info["aof_enabled"] == "0":
             is_saved = save_snapshot(self._client, 2 * self._step_s)
         else:  # after a full synchronization, the AOF has the old data until it is rewritten
-            is_saved = wait(lambda: _has_complete_aof(self._client.info()), self._step_s)
+            is_saved = wait_until(lambda: _has_complete_aof(self._client.info()), self._step_s)
         if not is_saved:
             return False
 

@@ -7,8 +7,10 @@ import os
 import re
 import time
 
+from pcsx.system.polling import wait_until
+
 from .client import LocalClient, NoAnswer, Rejected
-from .process import ServerProcess, wait
+from .process import ServerProcess
 
 
 def saves_at_shutdown(client: LocalClient) -> bool:
@@ -27,13 +29,15 @@ def save_snapshot(client: LocalClient, seconds: float) -> bool:
             return info["rdb_bgsave_in_progress"] == info["aof_rewrite_in_progress"] == "0"
         return False
 
-    if not wait(is_idle, seconds / 2):
+    if not wait_until(is_idle, seconds / 2):
         return False
     for command in ("BGSAVE", "SAVE"):  # a hardened server may lack either
         with contextlib.suppress(Rejected):
             with contextlib.suppress(NoAnswer):  # it is busy saving
                 client.call(command)
-            return wait(is_idle, seconds / 2) and client.info()["rdb_last_bgsave_status"] == "ok"
+            return (
+                wait_until(is_idle, seconds / 2) and client.info()["rdb_last_bgsave_status"] == "ok"
+            )
     return False
 
 

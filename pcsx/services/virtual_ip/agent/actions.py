@@ -24,6 +24,7 @@ from pcsx.services.virtual_ip.agent import netlink
 from pcsx.services.virtual_ip.agent.announcements import announce
 from pcsx.services.virtual_ip.agent.netlink import AssignedAddress, Interface
 from pcsx.system.detach import run_detached
+from pcsx.system.polling import poll
 
 _REPEAT_DELAYS_S = (0.05, 0.2, 0.25, 0.5, 1.0)
 """The pauses before each further announcement of a start, because one can get lost."""
@@ -156,13 +157,11 @@ class VipResource:
 
     def _await_interface(self) -> tuple[Interface, int] | None:
         """Return `_choose_interface` once the interface is up, since it may be reconfigured now."""
-        deadline_s = time.monotonic() + _RECONFIGURE_S
-        while time.monotonic() < deadline_s:
+        for _ in poll(_RECONFIGURE_S, 0.1):
             with suppress(ActionFailed):
                 interface, prefix = self._choose_interface()
                 if interface.is_up:
                     return interface, prefix
-            time.sleep(0.1)
         return None
 
     def _list_addresses(self) -> list[AssignedAddress]:

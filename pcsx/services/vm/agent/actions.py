@@ -16,10 +16,9 @@ from pcsx.services.ocf.call import (
     NOT_INSTALLED,
     NOT_RUNNING,
     OK,
-    UNKNOWN_ACTION,
     ActionFailed,
     is_probe,
-    print_exit_reason,
+    run_action,
 )
 from pcsx.services.ocf.kill import run_killable
 from pcsx.system.programs import run_program
@@ -349,19 +348,13 @@ def main(action: str) -> int:
 
 
 def _perform(action: str) -> int:
-    if action == "meta-data":
-        with open(os.path.join(os.path.dirname(__file__), "metadata.xml")) as file:
-            print(file.read(), end="")
-        return OK
     if action == "watch-disks":  # not an operation; the agent starts itself with this argument
         from .disk_watcher import run_watcher
 
         run_watcher()
         return OK
-    try:
-        if action not in _ACTIONS:
-            raise ActionFailed(f"the action '{action}' is not implemented", UNKNOWN_ACTION)
+
+    def perform() -> int:
         return _ACTIONS[action](LocalGuest(GuestParameters()))
-    except (ActionFailed, OSError) as error:
-        print_exit_reason(error)
-        return error.code if isinstance(error, ActionFailed) else FAILED
+
+    return run_action(action, dict.fromkeys(_ACTIONS, perform), os.path.dirname(__file__))

@@ -17,10 +17,10 @@ import time
 from typing import IO, TYPE_CHECKING, Final, NamedTuple
 
 from pcsx.services.ocf.call import ActionFailed
-from pcsx.system.files import write_atomically
+from pcsx.system.files import try_lock, write_atomically
 
 from .cluster import state_directory
-from .disks import follow_disks, try_lock
+from .disks import follow_disks
 from .guest import LocalGuest
 from .parameters import GuestParameters
 
@@ -57,7 +57,7 @@ def watch_guest(guest: LocalGuest) -> None:
         if _read_registration(path) != watched:
             write_atomically(path, json.dumps(watched), mode=0o644, is_durable=False)
         with _open_lock() as lock:
-            is_missing = try_lock(lock)
+            is_missing = try_lock(lock.fileno())
         if is_missing:
             _start_watcher()
 
@@ -101,7 +101,7 @@ def run_watcher() -> None:
     # An agent that registers a guest just before the lock is released starts no new watcher.
     while _status_versions():
         with _open_lock() as lock:
-            if not try_lock(lock):
+            if not try_lock(lock.fileno()):
                 return
             _watch()
 

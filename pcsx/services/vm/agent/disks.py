@@ -8,16 +8,16 @@ lose everything that was written since.
 from __future__ import annotations
 
 import contextlib
-import fcntl
 import json
 import re
-import time
 from collections.abc import Iterator
-from typing import IO, Final
+from typing import Final
 from xml.etree import ElementTree
 from xml.etree.ElementTree import Element
 
 from pcsx.services.ocf.call import ActionFailed
+from pcsx.system.files import try_lock
+from pcsx.system.polling import wait_until
 
 from .guest import LocalGuest
 
@@ -107,25 +107,14 @@ def follow_disks(guest: LocalGuest) -> str:
 @contextlib.contextmanager
 def _exclusive(guest: LocalGuest) -> Iterator[None]:
     """Keep the agent and the watcher apart. The slower one would store the previous image again."""
-    deadline = time.monotonic() + min(_LOCK_WAIT_S, guest.parameters.remaining_s / 4)
+    limit_s = min(_LOCK_WAIT_S, guest.parameters.remaining_s / 4)
     with contextlib.ExitStack() as stack:
         # If the file cannot be created, the guest cannot have been registered with the watcher.
         with contextlib.suppress(OSError):
             lock = stack.enter_context(open(f"{guest.disk_record}.lock", "w"))
-            while not try_lock(lock):
-                if time.monotonic() > deadline:
-                    raise ActionFailed("another process is still checking the guest's disk images")
-                time.sleep(0.02)
+            if not wait_until(lambda: try_lock(lock.fileno()), limit_s, 0.02):
+                raise ActionFailed("another process is still checking the guest's disk images")
         yield
-
-
-def try_lock(file: IO[str]) -> bool:
-    """Lock *file* until it is closed. Return False if it is already locked."""
-    try:
-        fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except BlockingIOError:
-        return False
-    return True
 
 
 def _follow_disks(guest: LocalGuest) -> str:

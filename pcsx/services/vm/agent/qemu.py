@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import os
 import re
-from collections.abc import Iterable
 from typing import Final
 
 _LOGIN_USERS: Final = range(1000, 60000)
@@ -57,13 +56,6 @@ def has_exited(pid: int) -> bool:
 def is_frozen(pid: int) -> bool:
     """Return whether a signal such as SIGSTOP, and not a debugger, has stopped the process."""
     return re.search(rb"^State:\s+T", _read(pid, "status"), re.M) is not None
-
-
-def send_signal(pids: Iterable[int], number: int) -> None:
-    """Send a signal to those of *pids* that still exist."""
-    for pid in pids:
-        with contextlib.suppress(ProcessLookupError):
-            os.kill(pid, number)
 
 
 def ask_monitor(pid: int, command: str) -> dict[str, object] | None:

@@ -12,6 +12,7 @@ from pcsx.services.ocf.call import ActionFailed
 from pcsx.services.ocf.kill import kill_processes
 from pcsx.system.process_state import (
     list_processes,
+    send_signal,
 )
 
 from . import qemu
@@ -112,7 +113,7 @@ class GuestShutdown:
         is_frozen = observation.cause is PauseCause.FROZEN
         wake = _WAKE_COMMANDS.get((observation.state, observation.cause or observation.reason))
         if is_frozen:
-            qemu.send_signal(observation.pids or (), signal.SIGCONT)
+            send_signal(observation.pids or (), signal.SIGCONT)
         elif wake:
             self._virsh.on_guest(wake)
         if is_frozen or wake:
@@ -163,9 +164,7 @@ class GuestShutdown:
         while (observation := self._observe()).condition is not GuestCondition.STOPPED:
             # On SIGTERM, QEMU still writes its own caches to the disks.
             is_patient = time.monotonic() - began < _TERMINATE_S and self._parameters.has_time(5)
-            qemu.send_signal(
-                observation.pids or (), signal.SIGTERM if is_patient else signal.SIGKILL
-            )
+            send_signal(observation.pids or (), signal.SIGTERM if is_patient else signal.SIGKILL)
             self._wait(observation.description)
             if observation.state and not observation.pids:
                 self._virsh.on_guest("destroy")

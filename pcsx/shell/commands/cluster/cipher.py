@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from typing import Final
 
 from pcsx.change.intent import Intent
@@ -12,6 +11,8 @@ from pcsx.protocol import CipherSet, CipherStatus
 from pcsx.replies import CipherReply
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
+from pcsx.shell.procedures.setup import connect
+from pcsx.system.polling import poll
 
 WAIT_S: Final = 120
 """How long `set` waits for the change to complete, unless --wait is given."""
@@ -31,11 +32,6 @@ def register(level: CommandGroup) -> None:
     level.add_command(group)
 
 
-def _connect(run: Run) -> Client:
-    run.live_only("pcsx cluster cipher")
-    return Client(timeout_s=run.request_timeout_s, only_asks=run.flag("dry-run"))
-
-
 def set_suite(run: Run, words: list[str]) -> None:
     """Change the cluster's cipher suite while all services keep running.
 
@@ -49,7 +45,7 @@ def set_suite(run: Run, words: list[str]) -> None:
     Example:
         pcsx cluster cipher set fips
     """
-    client = _connect(run)
+    client = connect(run)
     suite = words[0]
     run.mark_changed_if(bool(client.call(CipherSet(suite))["changed"]))
     status = _wait_until_settled(client, suite, run.wait_s or WAIT_S)
@@ -59,18 +55,16 @@ def set_suite(run: Run, words: list[str]) -> None:
 
 
 def _wait_until_settled(client: Client, suite: str, limit_s: float) -> CipherReply:
-    deadline = time.monotonic() + limit_s
     waits = ""
-    while time.monotonic() < deadline:
+    for _ in poll(limit_s, 0.3):
         try:
             status = client.call(CipherStatus())
         except NoQuorum:  # a new leader is being elected, and continues the change
-            pass
-        else:
-            if (status["suite"], status["stage"]) == (suite, "settled"):
-                return status
-            waits = "".join(f"{line} " for line in _describe_waits(status))
-        time.sleep(0.3)
+            continue
+        if (status["suite"], status["stage"]) == (suite, "settled"):
+            return status
+        waits = "".join(f"{line} " for line in _describe_waits(status))
+
     hint = (
         f"{waits}The change will continue automatically. To see its progress, run: pcsx cluster "
         "cipher status"
@@ -85,7 +79,7 @@ def show_suite(run: Run, words: list[str]) -> None:
     Example:
         pcsx cluster cipher status
     """
-    status = _connect(run).call(CipherStatus())
+    status = connect(run).call(CipherStatus())
     run.give(status)
     run.print(f"Cipher suite: {status['suite']} ({status['algorithms']})")
     if status["stage"] in _STAGES:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ipaddress
 import json
 import uuid as uuids
 from collections.abc import Mapping
@@ -161,8 +162,6 @@ def _describe_node(section: conf.Section) -> dict[str, Any]:
 
 
 def _address_type(text: str) -> str:
-    import ipaddress
-
     try:
         return f"IPv{ipaddress.ip_address(text).version}"
     except ValueError:

@@ -49,6 +49,8 @@ from pcsx.shell.commands.cluster import tokens
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
+from pcsx.shell.procedures.setup import connect
+from pcsx.system.polling import poll
 from pcsx.system.programs import run_program
 from pcsx.values import parse_duration_ms
 
@@ -107,11 +109,6 @@ def register(level: CommandGroup, node: CommandGroup) -> None:
     level.add_command(node_key)
 
 
-def _client(run: Run) -> Client:
-    run.live_only("pcsx cluster")
-    return Client(timeout_s=run.request_timeout_s, only_asks=run.flag("dry-run"))
-
-
 def token(run: Run, words: list[str]) -> None:
     """Create a single-use join token that is valid for one hour, or for TIME.
 
@@ -127,12 +124,12 @@ def token(run: Run, words: list[str]) -> None:
     """
     if words[:1] in (["list"], ["revoke"]):
         subcommand = tokens.show if words[0] == "list" else tokens.revoke
-        subcommand(run, _client(run), words[1:])
+        subcommand(run, connect(run), words[1:])
         return
     milliseconds = parse_duration_ms(words[0]) if words else 3_600_000
     if milliseconds is None:
         raise Failed(f"{words[0]!r} is not a valid duration", "For example: 10min or 1h")
-    answer = _client(run).call(ClusterToken(milliseconds // 1000))
+    answer = connect(run).call(ClusterToken(milliseconds // 1000))
     run.mark_changed()
     run.give(answer)
     run.note(
@@ -159,7 +156,7 @@ def join(run: Run, words: list[str]) -> None:
     wait_s = run.wait_s or JOIN_S
     request = ClusterJoin(words[0], tuple(words[1:]), int(wait_s * 1000), run.force)
     try:
-        answer = _client(run).call(
+        answer = connect(run).call(
             request, lambda line: run.note(str(line.get("text", ""))), timeout_s=wait_s + 30
         )
     except Refused as error:
@@ -193,7 +190,7 @@ def discover(run: Run, words: list[str]) -> None:
     Example:
         pcsx cluster discover
     """
-    nodes = _client(run).call(ClusterDiscover())["lobbies"]  # the key keeps its released name
+    nodes = connect(run).call(ClusterDiscover())["lobbies"]  # the key keeps its released name
     run.give(nodes)
     for node in nodes:
         where = " ".join(node["addresses"])
@@ -212,7 +209,7 @@ def rename(run: Run, words: list[str]) -> None:
     Example:
         pcsx cluster rename shop
     """
-    _client(run).call(ClusterRename(words[0]))
+    connect(run).call(ClusterRename(words[0]))
     run.mark_changed()
     run.print(f"Renamed the cluster to {words[0]}.")
 
@@ -266,7 +263,7 @@ def _set_local_autostart(run: Run, word: str) -> None:
 
 def _set_autostart_on_nodes(run: Run, words: list[str], word: str) -> None:
     """Enable or disable the daemon at boot on the named nodes, or on all nodes."""
-    client = _client(run)
+    client = connect(run)
     info = client.call(NodeInfo())
     names = info["nodes"] if run.flag("all") else list(dict.fromkeys(words))
     for name in names:
@@ -295,7 +292,7 @@ def add(run: Run, words: list[str]) -> None:
     Example:
         pcsx cluster node add
     """
-    answer = _client(run).call(ClusterToken())
+    answer = connect(run).call(ClusterToken())
     run.mark_changed()
     run.give(answer)
     newcomer = words[0] if words else "the new node"
@@ -317,7 +314,7 @@ def rename_node(run: Run, words: list[str]) -> None:
     """
     from pcsx.services.volume.change_rules import check_node_rename
 
-    client = _client(run)
+    client = connect(run)
     request = NodeRename(words[0], words[1])
     if is_repeated(run, request):
         return
@@ -362,7 +359,7 @@ def _parse_link_number(word: str) -> int:
 
 def _verify_addresses(run: Run, addresses: tuple[tuple[str, str], ...], link: int = -1) -> None:
     """Ask each online node whether it has its new address, and refuse if it does not."""
-    client = _client(run)
+    client = connect(run)
     online = {node["name"] for node in client.call(GetStatus())["nodes"] if node["online"]}
     if run.flag("dry-run"):
         return
@@ -392,7 +389,7 @@ def link_add(run: Run, words: list[str]) -> None:
         pcsx cluster link add n1=198.51.100.1 n2=198.51.100.2 priority=5
     """
     addresses, priority = _parse_link_arguments(words)
-    client = _client(run)
+    client = connect(run)
     request = LinkChange("add", -1, addresses, priority)
     if is_repeated(run, request):
         return
@@ -422,7 +419,7 @@ def link_update(run: Run, words: list[str]) -> None:
     link = _parse_link_number(words[0])
     addresses, priority = _parse_link_arguments(words[1:])
     _verify_addresses(run, addresses, link)
-    answer = _client(run).call(LinkChange("update", link, addresses, priority))
+    answer = connect(run).call(LinkChange("update", link, addresses, priority))
     run.mark_changed()
     if answer.get("pending"):
         _await_new_addresses(run)
@@ -434,19 +431,19 @@ def _await_new_addresses(run: Run) -> None:
         "This node does not have quorum. Waiting for the other nodes to respond at their new "
         "addresses..."
     )
-    client = _client(run)
+    client = connect(run)
     wait_s = run.wait_s or JOIN_S
-    deadline = time.monotonic() + wait_s
-    while client.call(QuorumInfo())["uncommitted_addresses"]:
-        if time.monotonic() > deadline:
-            hint = (
-                "This node will keep trying until pcsx is restarted. Check that the addresses are "
-                "correct, and that pcsx is running on the other nodes. If a node is not listening "
-                "on its new address, correct `address` in its pcsx.toml."
-            )
-            raise TimedOut("storing the new addresses", wait_s, hint)
-        time.sleep(0.5)
-    run.print("The cluster has quorum, and has stored the new addresses.")
+    for _ in poll(wait_s, 0.5):
+        if not client.call(QuorumInfo())["uncommitted_addresses"]:
+            run.print("The cluster has quorum, and has stored the new addresses.")
+            return
+
+    hint = (
+        "This node will keep trying until pcsx is restarted. Check that the addresses are "
+        "correct, and that pcsx is running on the other nodes. If a node is not listening "
+        "on its new address, correct `address` in its pcsx.toml."
+    )
+    raise TimedOut("storing the new addresses", wait_s, hint)
 
 
 def link_remove(run: Run, words: list[str]) -> None:
@@ -457,7 +454,7 @@ def link_remove(run: Run, words: list[str]) -> None:
         pcsx cluster link remove 1
     """
     numbers = sorted(set(map(_parse_link_number, words)), reverse=True)
-    client = _client(run)
+    client = connect(run)
     links = client.call(RingStatus())["links"]
     lowest = numbers[-1]
     highest = numbers[0]
@@ -504,7 +501,7 @@ def key_rotate(run: Run, words: list[str]) -> None:
     Example:
         pcsx cluster authkey rotate --wait
     """
-    client = _client(run)
+    client = connect(run)
     client.call(KeyRotate())
     run.mark_changed()
     if run.wait_s is None:
@@ -530,7 +527,7 @@ def node_key_rotate(run: Run, words: list[str]) -> None:
     Example:
         pcsx cluster nodekey rotate n2
     """
-    answer = _client(run).call(NodeKeyRotate(words[0] if words else ""))
+    answer = connect(run).call(NodeKeyRotate(words[0] if words else ""))
     run.mark_changed()
     run.give(answer)
     run.print(
@@ -545,7 +542,7 @@ def key_status(run: Run, words: list[str]) -> None:
     Example:
         pcsx cluster authkey status
     """
-    answer = _client(run).call(KeyStatus())
+    answer = connect(run).call(KeyStatus())
     run.give(answer)
     text = {
         "settled": "All nodes use the same key. No rotation is in progress.",
@@ -591,7 +588,7 @@ def check(run: Run, words: list[str]) -> None:
     from pcsx.shell.nodes.extra_copies import find_extra_copies
     from pcsx.shell.nodes.readiness import check_start_readiness, failover_findings
 
-    client = _client(run)
+    client = connect(run)
     try:
         status = client.call(GetStatus())
         nodes = status["nodes"]

@@ -9,6 +9,7 @@ from datetime import UTC, datetime
 
 from pcsx.change.intent import Intent
 from pcsx.cib.document import Cib
+from pcsx.cib.resources.left_alone import instances_of, left_alone, nodes_left_alone
 from pcsx.client import Client
 from pcsx.common.status_model import DaemonNode, StatusReply
 from pcsx.errors import (
@@ -34,6 +35,7 @@ from pcsx.shell.core.words import CommandGroup
 from pcsx.shell.procedures.evacuation import leaving
 from pcsx.shell.procedures.leaving import staying
 from pcsx.shell.procedures.lock import one_disruption_at_a_time
+from pcsx.system.polling import poll
 
 
 def register(node: CommandGroup) -> None:
@@ -130,7 +132,6 @@ def _retire(run: Run, client: Client, status: StatusReply, name: str) -> None:
 
 def _review_leftovers(run: Run, status: StatusReply, name: str) -> list[str]:
     """Return the services that the node *name* would leave running. Without --force, refuse."""
-    from pcsx.cib.resources.left_alone import instances_of, left_alone, nodes_left_alone
     from pcsx.pe.actions.fencing_orders import describe_missing_fencing
     from pcsx.pe.read.working_set import working_set
     from pcsx.shell.output.running import running_on
@@ -194,13 +195,11 @@ def _describe_leftovers(cib: Cib, name: str, ids: list[str]) -> Iterator[Finding
 
 def _wait_offline(client: Client, name: str, limit_s: float) -> None:
     """Wait until *name* has left the cluster membership, or raise `TimedOut`."""
-    deadline = time.monotonic() + limit_s
-    while time.monotonic() < deadline:
+    for _ in poll(limit_s, 0.2):
         nodes = client.call(GetStatus())["nodes"]
         if not any(node["name"] == name and node["online"] for node in nodes):
             time.sleep(0.5)  # give the replicated log a moment to record it
             return
-        time.sleep(0.2)
     raise TimedOut(
         f"waiting for {name} to leave",
         limit_s,

@@ -145,17 +145,14 @@ def move(run: Run, words: list[str]) -> None:
     run.add_remark(move_remark(sources))
 
     def require_moved() -> None:
-        nodes = _current_nodes(run, id)
         _require_finished(run, id)
         if node:
-            has_failed = node not in nodes
-        else:  # any other node will do, and it may have come back after running there
-            has_failed = nodes == sources and not has_arrived
-        if has_failed and run.verification:  # the rollback reports where it ends up
-            raise Failed(f"'{id}' did not move to {node or 'another node'}", f"pcsx why {id}")
-        if has_failed and node:
-            state = f"running on {', '.join(nodes)}" if nodes else "not running"
-            raise Failed(f"'{id}' did not move to {node}; it is {state}", f"pcsx why {id}")
+            _require_on(run, id, node)
+            return
+
+        # Any other node will do, and the service may have come back after running there.
+        if run.verification and _current_nodes(run, id) == sources and not has_arrived:
+            raise Failed(f"'{id}' did not move to another node", f"pcsx why {id}")
 
     run.wanted.names.add(id)
     with verified(run):
@@ -173,6 +170,18 @@ def move(run: Run, words: list[str]) -> None:
 
     require_members(run, id)
     run.print(f"'{id}' is now running on {', '.join(_current_nodes(run, id)) or 'no node'}.")
+
+
+def _require_on(run: Run, id: str, node: str) -> None:
+    """Raise `Failed` unless *id* has arrived on *node*."""
+    nodes = _current_nodes(run, id)
+    if node in nodes:
+        return
+
+    text = f"'{id}' did not move to {node}"
+    if not run.verification:  # otherwise the rollback reports where it ends up
+        text += f"; it is running on {', '.join(nodes)}" if nodes else "; it is not running"
+    raise Failed(text, f"pcsx why {id}")
 
 
 def move_with_constraint(run: Run, words: list[str]) -> None:
@@ -254,18 +263,14 @@ def _crm_sources(run: Run, id: str) -> list[str]:
 def _commit_lasting_move(run: Run, id: str, node: str, edit: Callable[[Cib], Cib]) -> None:
     from pcsx.shell.procedures.rollback import verified
 
-    def require_arrived() -> None:
-        if node not in _current_nodes(run, id):
-            raise Failed(f"'{id}' did not move to {node}", f"pcsx why {id} --on {node}")
-
     _guard_move(run, edit, node)
     with verified(run) if run.wait_s else nullcontext():
         run.change(edit, guarded=False)
         _retry_migration(run, id)
 
-        # A service that has returned by itself works, but its trial is not one to keep.
+        # A service that has failed back works, but its trial is not one to keep.
         if node and run.confirm_s and run.verification:
-            run.verification.check_finally(require_arrived)
+            run.verification.check_finally(lambda: _require_on(run, id, node))
 
     run.warn(
         f"A move constraint has been created and the resource '{id}' may or may not move "

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import asdict
+
 from pcsx.change.intent import Intent
 from pcsx.cib.edit import read
 from pcsx.errors import Failed, unknown
@@ -67,7 +69,6 @@ def relations(run: Run, words: list[str]) -> None:
     Example:
         pcsx resource relations vip
     """
-    from dataclasses import asdict
 
     from pcsx.cib.resources.relations import relations as relations_of
 

@@ -14,7 +14,8 @@ from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import IGNORED, CommandGroup
 from pcsx.shell.pacemaker.dialect import acts_as_crm
-from pcsx.shell.preview.change import PlanStep, plan
+from pcsx.shell.preview.change import PlanStep, plan, plan_cleanup
+from pcsx.values import parse_duration_ms
 
 if TYPE_CHECKING:
     from pcsx.cib.document import Cib
@@ -291,8 +292,6 @@ def parse_filters(run: Run, words: list[str], *known: str) -> tuple[str, dict[st
 
 def interval_ms_of(options: dict[str, str]) -> int:
     """Return the interval in *options*, in ms, or -1 if there is none."""
-    from pcsx.values import parse_duration_ms
-
     if "interval" not in options:
         return -1
     interval_ms = parse_duration_ms(options["interval"])
@@ -325,8 +324,6 @@ def _clear_history(run: Run, words: list[str], *, refresh: bool) -> None:
 
 def _preview_cleanup(run: Run, id: str, node: str) -> None:
     """Print what the cluster would do without the failures of *id* on *node*; "" means all."""
-    from pcsx.shell.preview.change import plan_cleanup
-
     run.acts(f"clean up {id or 'all resources'} on {node or 'all nodes'}")
     steps = plan_cleanup(run.cib(), id, node, datetime.now().astimezone())
     run.give({"plan": [step.to_json() for step in steps]})

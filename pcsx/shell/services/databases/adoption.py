@@ -52,6 +52,7 @@ from pcsx.shell.services.databases.handover import (
     without_database,
 )
 from pcsx.shell.sources.live import LiveSource
+from pcsx.system.polling import poll
 from pcsx.text.json_input import json_value
 from pcsx.text.listing import listed
 from pcsx.text.typed_json import decode
@@ -351,8 +352,7 @@ class DatabaseAdoption:
 
     def _await_primary(self, before: Status) -> None:
         limit_s = self._run.wait_s or STEP_S
-        until_s = time.monotonic() + limit_s
-        while True:
+        for _ in poll(limit_s, POLL_INTERVAL_S):
             status, running = self._poll()
             for failure in status["failures"]:
                 if failure["resource"] in self._ids and failure not in before["failures"]:
@@ -360,9 +360,7 @@ class DatabaseAdoption:
                     raise Failed(f"the {failure['task']} of {failure['resource']} failed{reason}")
             if len(running) == len(self._ids):
                 return
-            if time.monotonic() > until_s:
-                raise Failed(f"the primary and its virtual IP were not up after {limit_s:g} s")
-            time.sleep(POLL_INTERVAL_S)
+        raise Failed(f"the primary and its virtual IP were not up after {limit_s:g} s")
 
     def _find_unserved(self) -> Blocker | None:
         _, running = self._poll()

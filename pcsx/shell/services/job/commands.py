@@ -19,6 +19,7 @@ from pcsx.shell.context import WAIT_S
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 from pcsx.shell.output.running import nodes_of
+from pcsx.system.polling import poll
 from pcsx.text.job_texts import describe_run
 
 _POLL_S: Final = 0.5
@@ -107,13 +108,11 @@ def run_now(run: Run, words: list[str]) -> None:
 def _await_run(run: Run, job: str, earlier: set[str], *, until_end: bool) -> JobRun:
     """Return the first run that is not among the *earlier* ones, once it has begun or ended."""
     limit_s = (run.wait_s or WAIT_S) if until_end else _CLAIM_WAIT_S
-    deadline_s = time.monotonic() + limit_s
-    while time.monotonic() < deadline_s:
+    for _ in poll(limit_s, _POLL_S):
         started = (entry for entry in _read_runs(run, job) if entry["started_s"])
         new_run = next((entry for entry in started if entry["id"] not in earlier), None)
         if new_run is not None and not (until_end and new_run["result"] == "running"):
             return new_run
-        time.sleep(_POLL_S)
     raise TimedOut(f"the run of {job}", limit_s, f"To follow it, run: pcsx job history {job}")
 
 

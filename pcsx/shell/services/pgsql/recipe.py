@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from pcsx.apps.keys import Texts
+from pcsx.catalog.postgresql import debian_cluster, find_units_of
 from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import DEBIAN, MachineFacts
 from pcsx.readiness.machine.needs import Unmet
@@ -27,7 +28,7 @@ def _find_debian_paths(data: str, node: MachineFacts) -> dict[str, str]:
             data = f"/var/lib/postgresql/{max(versions)}/main"
             paths["pgdata"] = data
 
-    cluster = readiness.debian_cluster(data)
+    cluster = debian_cluster(data)
     version = cluster[0] if cluster else "".join(node.lines(f"{data}/PG_VERSION"))
     if version.isdecimal():
         paths["bindir"] = f"/usr/lib/postgresql/{version}/bin"
@@ -44,9 +45,8 @@ def _check_server(spec: PgsqlSpec, node: MachineFacts) -> Iterator[Unmet]:
     if not node.kind(f"{data}/PG_VERSION"):
         return
 
-    cluster = readiness.debian_cluster(data)
-    own_units = ["postgresql@{}-{}".format(*cluster)] if cluster else []
-    yield from needs.left_to_cluster(node, "postgresql", *own_units)
+    units = dict.fromkeys(("postgresql", *find_units_of(data, config)))
+    yield from needs.left_to_cluster(node, *units)
     yield from readiness.replication_settings(node, data, config, spec.repuser, has_vip=True)
 
     if node.kind(_LOCK):

@@ -39,7 +39,8 @@ def find_by_id(
 ) -> tuple[Recipe[RecipeSpec], StoredService] | None:
     """Return the service *id* with its recipe, if it has revisions or can be imported."""
     history = read_history(configured, id)
-    for recipe in [recipe_named(history.recipe)] if history else _RECIPES:
+    candidates = [recipe_named(history.recipe)] if history else _RECIPES
+    for recipe in candidates:
         spec_type = recipe.spec_type
         if issubclass(spec_type, ServiceSpec) and (
             service := find_service(spec_type, id, configured)

@@ -105,7 +105,10 @@ class _RedisRecipe(DatabaseRecipe[RedisSpec]):
 
 def _check_server(spec: RedisSpec, node: MachineFacts, site: Site) -> Iterator[Unmet]:
     is_adopted = node.name in spec.adopted
-    unit = readiness.unit_of(node, spec.config)
+    # The packaged server could take the port, even if it reads another file.
+    default_config = _VALKEY_CONFIG if "valkey" in spec.config else _CONFIGS[0]
+    units = readiness.packaged_units(node, spec.config)
+    (unit,) = units or readiness.packaged_units(node, default_config)
     if is_adopted:  # stopping it could lose its data
         fix = f"systemctl disable {unit}"
         yield from (unmet._replace(fix=fix) for unmet in needs.not_enabled(node, unit))

@@ -475,7 +475,7 @@ class World:
 def without_waits(monkeypatch: pytest.MonkeyPatch) -> None:
     """Have the roles look once where they would wait: nothing happens here in the meantime."""
     for module in (candidate, primary, replica, synchronous):
-        monkeypatch.setattr(module, "wait", lambda holds, seconds: bool(holds()))
+        monkeypatch.setattr(module, "wait_until", lambda holds, seconds: bool(holds()))
     monkeypatch.setattr(
         replica.StandbyRecovery, "is_waiting_for_snapshot", lambda self: self._server.is_waiting
     )

@@ -77,7 +77,9 @@ def test_file_for_an_archive_library_stays_queued_until_it_is_done(
 ):
     wal_archive = archive_of(server, command="")
     wal_archive.adopt_unarchived()
-    monkeypatch.setattr(archive, "wait", lambda *_: wal_archive._mark_done([WAITING] * is_archived))
+    monkeypatch.setattr(
+        archive, "wait_until", lambda *_: wal_archive._mark_done([WAITING] * is_archived)
+    )
     wal_archive._archive_queue(None)
     assert wal_archive._queued_files() == [WAITING] * (not is_archived)
 

@@ -18,8 +18,8 @@ from pcsx.agents.types import Invocation, Outcome
 from pcsx.catalog.model import EXTRA_COPY
 from pcsx.pe.health.checks import HOLD_PREFIX
 from pcsx.services.vm.agent import qemu, shutdown
-from pcsx.services.vm.agent.disks import try_lock
 from pcsx.services.vm.agent.other_hosts import is_local_exit
+from pcsx.system.files import try_lock
 from pcsx.system.process_state import ProcessState
 from tests.agents.running import run
 from tests.rigs.libvirt import FakeLibvirt
@@ -361,12 +361,12 @@ def test_definition_follows_a_new_disk_image_without_a_monitor(hosts: Hosts):
         until(lambda new=new: new in pair.read_text(), 30, "the definition follows")
     assert hosts.call("stop").rc == 0
     with open(hosts.libvirt.directory / "n1/run/agents/vm.watcher") as lock:
-        until(lambda: try_lock(lock), 30, "the watcher exits")
+        until(lambda: try_lock(lock.fileno()), 30, "the watcher exits")
 
 
 def test_disk_images_are_not_stored_by_two_processes_at_once(running: Hosts):
     with open(running.libvirt.directory / "n1/run/agents/vm-web.disks.lock") as lock:
-        assert try_lock(lock)
+        assert try_lock(lock.fileno())
         assert "another process" in running.call("migrate_to", timeout_s=4).reason
 
 

@@ -10,7 +10,6 @@ The database's *record* is a cluster property with its last primary and synchron
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Iterator, Mapping
 from typing import Final
 
@@ -30,6 +29,7 @@ from pcsx.shell.services.postgresql.commands.database import (
     find_database,
     read_servers,
 )
+from pcsx.system.polling import poll
 
 POLL_S: Final = 0.5
 
@@ -262,14 +262,11 @@ def _wait_for(
     """With `--wait`, wait until the server on *node* is in *state*."""
     if run.wait_s is None or run.flag("dry-run"):
         return
-    deadline_s = time.monotonic() + run.wait_s
-    while True:
+
+    for _ in poll(run.wait_s, POLL_S):
         servers = [server for server in read_servers(run, database) if server.node == node]
         if any(map(is_reached, servers)):
             return
-        if time.monotonic() > deadline_s:
-            health = servers[0].health.line if servers else "nothing"
-            raise TimedOut(
-                f"waiting until {node} is {state}", run.wait_s, f"Its agent reports: {health}"
-            )
-        time.sleep(POLL_S)
+
+    health = servers[0].health.line if servers else "nothing"
+    raise TimedOut(f"waiting until {node} is {state}", run.wait_s, f"Its agent reports: {health}")
