@@ -182,14 +182,17 @@ def _parameters(root: etree._Element) -> tuple[Parameter, ...]:
 def _parameter(element: etree._Element) -> Parameter:
     name = element.get("name", "")
     content = element.find("content")
-    kind = "string" if content is None else content.get("type", "string")
+    if content is None:
+        content = etree.Element("content")
+
     unique = _is_true(element, "unique")
     private = _is_true(element, "private") if element.get("private") else name in _SECRET
     obsoletes = element.get("obsoletes", "")
+
     return Parameter(
         name=name,
-        type=kind,
-        default=None if content is None else content.get("default"),
+        type=content.get("type", "string"),
+        default=content.get("default"),
         required=_is_true(element, "required"),
         unique=unique,
         unique_group=element.get("unique-group") or (name if unique else ""),
@@ -197,9 +200,7 @@ def _parameter(element: etree._Element) -> Parameter:
         private=private,
         deprecated=_is_true(element, "deprecated") or element.find("deprecated") is not None,
         obsoletes=tuple(obsoletes.replace(",", " ").split()),
-        choices=()
-        if content is None
-        else tuple(option.get("value", "") for option in content.iterfind("option")),
+        choices=tuple(option.get("value", "") for option in content.iterfind("option")),
         shortdesc=_text(element, "shortdesc"),
         longdesc=_text(element, "longdesc"),
     )

@@ -34,38 +34,62 @@ def find_cause(explainer: Explainer, stopped: Primitive) -> Cause:
     ]
     nodes = [node for node in explainer.work.nodes if node.available and not node.is_bundle]
 
-    for suspect in suspects:
-        holds = (r for r in explainer.applicable_reasons(suspect) if r.why is Why.DATA_ELSEWHERE)
-        hold = next(holds, None)
-        if hold is not None and all(node.name != hold.facts[0] for node in nodes):
-            id = suspect.base_id
-            return Cause(id, f"{id} needs its local data on {hold.facts[0]}", f"pcsx why {id}")
+    cause = (
+        _blame_local_data(explainer, suspects, nodes)
+        or _blame_exclusions(explainer, suspects, nodes)
+        or _blame_memory(explainer, suspects)
+    )
+    if cause:
+        return cause
 
+    root = chain[-1]
+    return Cause(root.base_id, _scheduler_reason(explainer, root), f"pcsx why {root.base_id}")
+
+
+def _blame_local_data(
+    explainer: Explainer, suspects: list[Primitive], nodes: list[Node]
+) -> Cause | None:
+    """Return the cause if the data of a suspect is on none of the available *nodes*."""
+    for suspect in suspects:
+        reasons = explainer.applicable_reasons(suspect)
+        holders = [reason.facts[0] for reason in reasons if reason.why is Why.DATA_ELSEWHERE]
+        if holders and all(node.name != holders[0] for node in nodes):
+            id = suspect.base_id
+            return Cause(id, f"{id} needs its local data on {holders[0]}", f"pcsx why {id}")
+    return None
+
+
+def _blame_exclusions(
+    explainer: Explainer, suspects: list[Primitive], nodes: list[Node]
+) -> Cause | None:
+    """Return the cause if failures or bans keep the suspects off the available *nodes*."""
     nodes_by_exclusion: dict[tuple[str, str], list[str]] = {}
     for node in nodes:
-        if exclusion := next(
-            filter(None, (_find_exclusion(explainer, rsc, node) for rsc in suspects)), None
-        ):
+        exclusions = (_find_exclusion(explainer, suspect, node) for suspect in suspects)
+        if exclusion := next(filter(None, exclusions), None):
             nodes_by_exclusion.setdefault(exclusion, []).append(node.name)
 
-    failed_id = next((id for id, location in nodes_by_exclusion if not location), "")
-    # A failure is reported even if there are other causes, since it must be cleaned up first. Bans
-    # are reported only if they cover every available node.
-    if failed_id or (
-        nodes_by_exclusion and sum(map(len, nodes_by_exclusion.values())) == len(nodes)
-    ):
-        texts = [
-            f"location constraint {location} bans {id} from {listed(names)}"
-            if location
-            else f"{id} has failed on {listed(names)}"
-            for (id, location), names in nodes_by_exclusion.items()
-        ]
-        if failed_id:
-            return Cause(failed_id, listed(texts), f"pcsx resource cleanup {failed_id}")
-        id, location = next(iter(nodes_by_exclusion))
-        verb = "resource clear" if location.startswith(f"cli-ban-{id}-on-") else "why"
-        return Cause(id, listed(texts), f"pcsx {verb} {id}")
+    texts = [
+        f"location constraint {location} bans {id} from {listed(names)}"
+        if location
+        else f"{id} has failed on {listed(names)}"
+        for (id, location), names in nodes_by_exclusion.items()
+    ]
 
+    # A failure is reported even if there are other causes, since it must be cleaned up first.
+    for id, location in nodes_by_exclusion:
+        if not location:
+            return Cause(id, listed(texts), f"pcsx resource cleanup {id}")
+
+    # Bans are reported only if they cover every available node.
+    if not nodes or sum(map(len, nodes_by_exclusion.values())) < len(nodes):
+        return None
+    id, location = next(iter(nodes_by_exclusion))
+    verb = "resource clear" if location.startswith(f"cli-ban-{id}-on-") else "why"
+    return Cause(id, listed(texts), f"pcsx {verb} {id}")
+
+
+def _blame_memory(explainer: Explainer, suspects: list[Primitive]) -> Cause | None:
     for suspect in suspects:
         if suspect.assigned is None and any(
             reason.why is Why.NO_MEMORY for reason in explainer.applicable_reasons(suspect)
@@ -73,9 +97,7 @@ def find_cause(explainer: Explainer, stopped: Primitive) -> Cause:
             # The reason does not name the guest, so that all guests are listed in one warning.
             why = "the other hosts do not have enough memory available"
             return Cause(suspect.base_id, why, "pcsx node utilization", lacks_memory=True)
-
-    root = chain[-1]
-    return Cause(root.base_id, _scheduler_reason(explainer, root), f"pcsx why {root.base_id}")
+    return None
 
 
 def _dependency_chain(explainer: Explainer, stopped: Primitive) -> list[Primitive]:

@@ -83,6 +83,7 @@ def collect_remarks(reports: Mapping[str, StartReport]) -> list[Remark]:
         for kind in reversed(KINDS)  # a fault's reason overrides that of a failed validation
         for resource, why in report[kind].items()
     }
+
     for key, why in _compare_files(reports):
         reasons.setdefault(key, why)
     for resource, node, why in find_defects(reports):
@@ -92,6 +93,7 @@ def collect_remarks(reports: Mapping[str, StartReport]) -> list[Remark]:
         if (FAULTS, drift.resource, drift.node) not in reasons:
             drift_kind: RemarkKind = RISKS if drift.paths else UNCHECKED
             reasons.setdefault((drift_kind, drift.resource, drift.node), drift.text)
+
     nodes_by_problem: dict[tuple[RemarkKind, str, str], list[str]] = {}
     for (kind, resource, node), why in sorted(reasons.items()):
         nodes_by_problem.setdefault((kind, resource, why), []).append(node)

@@ -190,6 +190,7 @@ class Outbox:
         elif self._held:
             effects += self._held
             self._held = []
+
         self.effects = []
         return effects
 

@@ -57,23 +57,12 @@ def _find_problems(status: Status) -> Iterator[Problem]:
         return
 
     yield from address_problems(status)
-    may_start = cluster["quorate"] or cluster.get("ignores_quorum")
-    # A file that was written by hand has no DC, and says nothing about quorum.
-    is_real = status["source"] == "cluster" or (
-        status["observed"] and ("manager" in status or cluster["dc"])
-    )
     if "manager" in status:
         yield from pacemaker_problems(status)
 
-    if not may_start and is_real:
-        reason = cluster.get("quorum_reason") or "too few nodes are online"
-        text = f"No quorum: {reason}."
-        if "manager" in status and (stopped := stopped_resources(status)):
-            text += f" This partition is not running {listed(stopped)}."
-        yield new_problem(kinds.NO_QUORUM, text)
-        if left_out := cluster.get("left_out"):
-            text = f"This node is excluded from the cluster: {left_out}."
-            yield new_problem(kinds.EXCLUDED, text)
+    may_start = cluster["quorate"] or cluster.get("ignores_quorum")
+    if not may_start:
+        yield from _quorum_problems(status)
 
     yield from lone_node_problems(status)
     if fault := cluster.get("scheduler_fault"):
@@ -122,6 +111,24 @@ def _find_problems(status: Status) -> Iterator[Problem]:
     yield from check_problems(status["checks"])
     yield from _alert_problems(cluster.get("alert_faults", ()))
     yield from status["reserve"]["problems"]
+
+
+def _quorum_problems(status: Status) -> Iterator[Problem]:
+    cluster = status["cluster"]
+    # A file that was written by hand has no DC, and says nothing about quorum.
+    is_recorded = status["observed"] and ("manager" in status or cluster["dc"])
+    if status["source"] != "cluster" and not is_recorded:
+        return
+
+    reason = cluster.get("quorum_reason") or "too few nodes are online"
+    text = f"No quorum: {reason}."
+    if "manager" in status and (stopped := stopped_resources(status)):
+        text += f" This partition is not running {listed(stopped)}."
+    yield new_problem(kinds.NO_QUORUM, text)
+
+    if left_out := cluster.get("left_out"):
+        text = f"This node is excluded from the cluster: {left_out}."
+        yield new_problem(kinds.EXCLUDED, text)
 
 
 def _alert_problems(faults: Sequence[AlertFault]) -> Iterator[Problem]:

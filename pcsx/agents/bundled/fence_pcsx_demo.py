@@ -29,7 +29,7 @@ else:
 
 
 class Demo:
-    """The power switches of the nodes in one demo."""
+    """The fence device for the nodes in one demo."""
 
     def __init__(self, options: Mapping[str, str]) -> None:
         self.directory = options["state_dir"]

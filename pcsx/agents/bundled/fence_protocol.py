@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from typing import NoReturn, Protocol
 
     class PowerSwitch(Protocol):
-        """A device with power switches; a *plug* names one of them."""
+        """A fence device; a *plug* is its name for one machine."""
 
         def state(self, plug: str) -> str:
             """Return the current state (`on`, `off` or `GOING_OFF`), or raise `FenceError`."""

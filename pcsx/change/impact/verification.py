@@ -55,7 +55,10 @@ def find_scope(
     changed.configure(new)
     unchanged.settle()
     changed.settle()
+
+    # Begin with the resources for which the change plans other actions.
     ids = {id for task in _TASKS for id, _ in unchanged.places(task) ^ changed.places(task)}
+
     work = working_set(base, wall)
     needs, _ = dependency_relations(changed.work)
     services = [
@@ -72,6 +75,8 @@ def find_scope(
         if named is None or is_released or any(node.name in empty_nodes for node in rsc.active):
             ids.add(rsc.base_id)
     ids = with_members(ids.union(named or ()))
+
+    # Add what depends on these, and find the resources that a failure already keeps down.
     down = {part.primitive for part, _ in service_parts(work)}
     down -= {part.primitive for part in serving_nodes(work, with_starting=False)}
     broken = down & _failed_resources(work)
@@ -82,14 +87,13 @@ def find_scope(
                 ids.add(rsc.base_id)
             if needed.base_id in broken and rsc.base_id in down:
                 broken.add(rsc.base_id)
+
     # A change that gives a broken service a node to start on is meant to repair it.
-    broken -= {
-        part.primitive
-        for part in serving_nodes(changed.work).keys() - serving_nodes(unchanged.work)
-    }
-    return Scope(
-        frozenset(with_members(ids) - broken | with_members(named or ())), tuple(empty_nodes)
-    )
+    repaired = serving_nodes(changed.work).keys() - serving_nodes(unchanged.work)
+    broken -= {part.primitive for part in repaired}
+
+    verified = (with_members(ids) - broken) | with_members(named or ())
+    return Scope(frozenset(verified), tuple(empty_nodes))
 
 
 def _failed_resources(work: WorkingSet) -> set[str]:

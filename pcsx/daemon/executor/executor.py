@@ -822,25 +822,7 @@ class Executor:
         if (next_call := self._next_call(operation, exit, now)) is not None:
             return [self._spawn(operation, next_call)]
 
-        order = operation.current_order
-        outcome = outcome_of(order.agent[0], order.task, exit)
-        if order.task != operation.order.task:
-            # This was the stop at the end of a probe, or the probe after a failed stop. Either has
-            # the last word on whether the resource is stopped.
-            task = operation.order.task
-            is_stopped = outcome.rc == _STOPPED_CODES[order.task]
-            if is_stopped:
-                order = operation.order
-                outcome = replace(outcome, rc=_STOPPED_CODES[task])
-            else:
-                order = replace(order, task=task)
-                outcome = replace(outcome, rc=GENERIC)
-            operation.step = order
-
-        outcome = self._adjust_for_missing_agent(order, outcome)
-        if order.task == "monitor" and not order.interval_ms and outcome.rc == NOT_RUNNING:
-            order = operation.step = operation.order  # nothing runs under any of the definitions
-
+        order, outcome = self._conclude_calls(operation, exit)
         if outcome.rc != OK and self._can_kill_instead(operation):
             # The kill has the last word. A failed stop in the history would get this node fenced.
             self._mark_idle(name, resource)
@@ -879,6 +861,29 @@ class Executor:
             last_output = last_words(exit) or outcome.reason
             effects.append(Note("executor", f"{order.key}: {last_output}"))
         return effects
+
+    def _conclude_calls(self, operation: _Operation, exit: Exit) -> tuple[ActionOrder, Outcome]:
+        """Return the order and outcome to record for *operation*, whose last call has ended."""
+        order = operation.current_order
+        outcome = outcome_of(order.agent[0], order.task, exit)
+        if order.task != operation.order.task:
+            # This was the stop at the end of a probe, or the probe after a failed stop. Either has
+            # the last word on whether the resource is stopped.
+            task = operation.order.task
+            is_stopped = outcome.rc == _STOPPED_CODES[order.task]
+            if is_stopped:
+                order = operation.order
+                outcome = replace(outcome, rc=_STOPPED_CODES[task])
+            else:
+                order = replace(order, task=task)
+                outcome = replace(outcome, rc=GENERIC)
+            operation.step = order
+
+        outcome = self._adjust_for_missing_agent(order, outcome)
+        if order.task == "monitor" and not order.interval_ms and outcome.rc == NOT_RUNNING:
+            order = operation.step = operation.order  # nothing runs under any of the definitions
+
+        return order, outcome
 
     def _adjust_for_missing_agent(self, order: ActionOrder, outcome: Outcome) -> Outcome:
         """Return how *outcome* must count if the agent is not installed.

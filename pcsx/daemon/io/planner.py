@@ -142,6 +142,7 @@ class Planner:
         """
         self._worker.socket.setblocking(False)
         reader, writer = await asyncio.open_connection(sock=self._worker.socket)
+
         cause = None
         try:
             async with asyncio.TaskGroup() as group:

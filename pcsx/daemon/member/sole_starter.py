@@ -90,23 +90,23 @@ class SoleStarter(MemberPart):
         if not units or state.beside_pacemaker:
             return GuardUnits(frozenset(), lifted=frozenset())
 
-        resources = {each.resource for each in units}
+        resources = {entry.resource for entry in units}
         undiscovered = find_undiscovered(cib, resources, self._describe_node(cib, now))
-        local_units = [each for each in units if each.resource not in undiscovered]
-        guarded = frozenset(each.unit for each in local_units) - _list_exempt_units(cib)
+        local_units = [entry for entry in units if entry.resource not in undiscovered]
+        guarded = frozenset(entry.unit for entry in local_units) - _list_exempt_units(cib)
 
         is_in_maintenance = parse_bool(self._local.attributes.get("maintenance", ""))
         if is_in_maintenance or nodes_left_alone(cib, [str(state.name)]):
             return GuardUnits(guarded, lifted=guarded)
 
         unmanaged = set(left_alone(cib))
-        lifted = guarded & {each.unit for each in units if each.resource in unmanaged}
+        lifted = guarded & {entry.unit for entry in units if entry.resource in unmanaged}
 
         host = self._local.executor.host
         start_records = frozenset(
-            (each.unit, start_record_path(each.resource, host))
-            for each in local_units
-            if each.role is UnitRole.INDIRECT and each.unit in guarded - lifted
+            (entry.unit, start_record_path(entry.resource, host))
+            for entry in local_units
+            if entry.role is UnitRole.INDIRECT and entry.unit in guarded - lifted
         )
         return GuardUnits(guarded, lifted, start_records)
 
@@ -142,19 +142,19 @@ def _list_exempt_units(cib: Cib) -> frozenset[str]:
     units = list_units(cib)
     single = _list_single_resources(cib)
     unchecked = _list_unchecked_resources(cib)
-    user_counts = Counter(each.unit for each in units)
+    user_counts = Counter(entry.unit for entry in units)
 
-    def is_exempt(each: ResourceUnit) -> bool:
+    def is_exempt(entry: ResourceUnit) -> bool:
         # A database runs on all nodes too, but its unit would start a former primary as a primary.
-        if each.role is UnitRole.RIVAL and each.keeps_data:
-            return each.resource in unchecked
+        if entry.role is UnitRole.RIVAL and entry.keeps_data:
+            return entry.resource in unchecked
 
         # Such a unit's permit can follow only one resource.
-        if each.role is UnitRole.INDIRECT and user_counts[each.unit] > 1:
+        if entry.role is UnitRole.INDIRECT and user_counts[entry.unit] > 1:
             return True
-        return each.resource not in single
+        return entry.resource not in single
 
-    return frozenset(each.unit for each in units if is_exempt(each))
+    return frozenset(entry.unit for entry in units if is_exempt(entry))
 
 
 @by_sections("resources", "rsc_defaults")

@@ -235,10 +235,12 @@ class ReadinessChecks(MemberPart):
             runs=present.runs if resources else {},
             watched=self._list_watched() & present.running,
         )
+
         # An API may have gone down since the last round, and an address would then not move.
         cache = _without_perishable(self._check_cache)
         if len(resources) <= FRESH_MAX:
             cache = replace(cache, recent_results={})
+
         committed = self._read_cib if resources else None
         return CheckStarts(
             job,

@@ -161,6 +161,7 @@ class RequestContext:
             raise NotLeading(f"{member.cluster_state.name} is not the leader")
         if self.was_forwarded or (is_leader and not repeatable):
             return serve(member)
+
         caller = self.subject.to_text()
         leader_request = LeaderRequest(
             request=self.request,
@@ -173,6 +174,7 @@ class RequestContext:
         )
         if not is_leader:
             return list(member.forwards.to_leader.ask(leader_request, now))
+
         # If this node loses the leadership before the commit, the next leader gets the request.
         self.answer = member.forwards.to_leader.retrying(leader_request)
         return serve(member)

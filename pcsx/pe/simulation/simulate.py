@@ -98,11 +98,13 @@ class _Simulator:
         self.states = {
             state.get("uname", ""): state for state in self.status.iterfind("node_state")
         }
+
         present = {action.id for action in self.transition.actions}
         waiting = [
             (action, [number for number in action.inputs if number in present])
             for action in self.transition.actions
         ]
+
         while waiting:
             remaining = []
             for action, inputs in waiting:
@@ -112,6 +114,7 @@ class _Simulator:
             if len(remaining) == len(waiting):
                 break
             waiting = remaining
+
         self.complete = self.aborted or not waiting
         increase_num_updates(tree, self.updates)
 

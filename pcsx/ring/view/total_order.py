@@ -74,6 +74,7 @@ class TotalOrder(ABC):
         self._me = me
         self._out = out
         self._readers = readers
+
         self._queue: deque[UnorderedMessage] = deque()
         self._queue_due_ms: int | None = None
         """When to send the queue, if that was deferred to collect a batch."""
@@ -81,6 +82,7 @@ class TotalOrder(ABC):
         self._undelivered: dict[int, UnorderedMessage] = {}
         """This node's messages by their number, from when they are sent until they are delivered.
         """
+
         self._items: dict[int, OrderedMessage] = {}
         self._kept_from = 1
         """Messages before this sequence number were stable and delivered, and are discarded."""

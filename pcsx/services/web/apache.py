@@ -37,60 +37,84 @@ class _ApacheTls:
             yield from ((path, next(keys, path)) for path in self.certificates or main.certificates)
 
 
-def _read_apache(node: MachineFacts, argv: Sequence[str]) -> ServerConfig:
-    config = ServerConfig(files=["/etc/apache2/envvars"])
-    main = next(reversed(option_values(argv, "-f")), "") or apache_default_config(node)
-    # Relative paths start at the last of these, the current ServerRoot.
-    roots = [dirname(main).removesuffix("/conf"), *option_values(argv, "-d")]
-    modules: set[str] = set()
-    conditions: list[bool] = []  # for each open <If...> block, whether it is known to hold
-    main_tls = tls = _ApacheTls()  # `tls` belongs to the block that is being read
-    hosts = [main_tls]
+class _ApacheReader:
+    """Collects the ports, files and certificates of a configuration, directive by directive."""
 
-    def read(pattern: str) -> None:
-        nonlocal tls
-        for line in config.read(node, join(roots[-1], pattern)):
+    def __init__(self, node: MachineFacts, root: str) -> None:
+        self.config = ServerConfig(files=["/etc/apache2/envvars"])
+        self._node = node
+        self._root = root
+        """The current ServerRoot, at which relative paths start."""
+        self._modules: set[str] = set()
+        self._conditions: list[bool] = []
+        """For each open <If...> block, whether it is known to hold."""
+
+        self.main_tls = _ApacheTls()
+        self.hosts = [self.main_tls]
+        self._tls = self.main_tls
+        """That of the block that is being read."""
+
+    def read(self, pattern: str) -> None:
+        """Read the files that match *pattern*, and those that they include."""
+        for line in self.config.read(self._node, join(self._root, pattern)):
             words = iter(line.replace('"', "").removesuffix(">").split())
             name = next(words, "").lower()
-            value = next(words, "")
+            self._read_directive(name, next(words, ""))
 
-            if name.startswith("<if"):
-                # Only Apache can evaluate conditions other than IfModule, so skip their ports.
-                module = re.sub(r"^mod_(.*)\.c$", r"\1_module", value)
-                conditions.append(name == "<ifmodule" and module in modules)
-            elif name.startswith("</if") and conditions:
-                conditions.pop()
+    def _read_directive(self, name: str, value: str) -> None:
+        if name.startswith("<if"):
+            # Only Apache can evaluate conditions other than IfModule, so skip their ports.
+            module = re.sub(r"^mod_(.*)\.c$", r"\1_module", value)
+            self._conditions.append(name == "<ifmodule" and module in self._modules)
+        elif name.startswith("</if") and self._conditions:
+            self._conditions.pop()
 
-            elif name == "serverroot":
-                roots.append(value)
-            elif name == "loadmodule":
-                modules.add(value)
-            elif name in ("include", "includeoptional"):
-                read(value)
-            elif name == "listen" and all(conditions):
-                config.add_listener(value, any_hosts=("0.0.0.0", "::"))
+        elif name == "<virtualhost":
+            self._tls = _ApacheTls()
+            self.hosts.append(self._tls)
+        elif name == "</virtualhost":
+            self._tls = self.main_tls
+        elif name in ("sslengine", "sslcertificatefile", "sslcertificatekeyfile"):
+            self._read_tls_directive(name, value)
 
-            elif name == "<virtualhost":
-                tls = _ApacheTls()
-                hosts.append(tls)
-            elif name == "</virtualhost":
-                tls = main_tls
-            elif name == "sslengine":
-                tls.engine = value
-                tls.is_conditional |= not all(conditions)
-            elif name in ("sslcertificatefile", "sslcertificatekeyfile"):
-                config.files.append(join(roots[-1], value))
-                is_key = name == "sslcertificatekeyfile"
-                (tls.keys if is_key else tls.certificates).append(config.files[-1])
-                tls.is_conditional |= not all(conditions)
-                if not is_key and all(conditions):
-                    config.certificates.append(config.files[-1])
-            elif name == "documentroot" and all(conditions):
-                config.add_document_root(value)
+        elif name == "serverroot":
+            self._root = value
+        elif name == "loadmodule":
+            self._modules.add(value)
+        elif name in ("include", "includeoptional"):
+            self.read(value)
+        elif name == "listen" and all(self._conditions):
+            self.config.add_listener(value, any_hosts=("0.0.0.0", "::"))
+        elif name == "documentroot" and all(self._conditions):
+            self.config.add_document_root(value)
 
-    read(main)
-    config.key_pairs += dict.fromkeys(pair for host in hosts for pair in host.key_pairs(main_tls))
-    return config
+    def _read_tls_directive(self, name: str, value: str) -> None:
+        is_certain = all(self._conditions)
+        self._tls.is_conditional |= not is_certain
+        if name == "sslengine":
+            self._tls.engine = value
+            return
+
+        path = join(self._root, value)
+        self.config.files.append(path)
+        if name == "sslcertificatekeyfile":
+            self._tls.keys.append(path)
+        else:
+            self._tls.certificates.append(path)
+            if is_certain:
+                self.config.certificates.append(path)
+
+
+def _read_apache(node: MachineFacts, argv: Sequence[str]) -> ServerConfig:
+    # Of several -f or -d options, the last one counts.
+    main = next(reversed(option_values(argv, "-f")), "") or apache_default_config(node)
+    roots = [dirname(main).removesuffix("/conf"), *option_values(argv, "-d")]
+    reader = _ApacheReader(node, roots[-1])
+    reader.read(main)
+
+    key_pairs = (pair for host in reader.hosts for pair in host.key_pairs(reader.main_tls))
+    reader.config.key_pairs += dict.fromkeys(key_pairs)
+    return reader.config
 
 
 def apache_default_config(node: MachineFacts) -> str:

@@ -57,6 +57,7 @@ def _run_query(call: Callable[[RunAgent], AgentReply], node: str, question: str,
         raise Failed("its pcsx version is too old for this check")
     if result["rc"] or result["status"]:
         raise Failed(result["reason"] or result["stderr"].strip() or "no reason was reported")
+
     text = result["stdout"]
     try:
         if text.startswith(_COMPRESSED):

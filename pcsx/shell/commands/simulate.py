@@ -51,13 +51,13 @@ TICKET_HELP = "Set a ticket to granted, revoked, standby or active."
 @click.option("-p", "--xml-pipe", is_flag=True, help="Read the CIB from stdin.")
 @click.option("-L", "--live-check", is_flag=True, help="Read the CIB of the running cluster.")
 @click.option(
-    "-R", "--run", "run_", is_flag=True, help=("Run the scheduler, and show the resulting actions.")
+    "-R", "--run", "run_", is_flag=True, help="Run the scheduler, and show the resulting actions."
 )
 @click.option(
     "-S",
     "--simulate",
     is_flag=True,
-    help=("Run the scheduler, and simulate the resulting actions."),
+    help="Run the scheduler, and simulate the resulting actions.",
 )
 @click.option(
     "-X", "--in-place", is_flag=True, help="Like -S, but write the result back to the file."
@@ -71,7 +71,7 @@ TICKET_HELP = "Set a ticket to granted, revoked, standby or active."
 @click.option("-Q", "--quiet", is_flag=True, help="Show only scores and errors.")
 @click.option("-G", "--save-graph", metavar="FILE", help="Write the actions to FILE, as XML.")
 @click.option(
-    "-D", "--save-dotfile", metavar="FILE", help=("Write the action graph to FILE, in dot format.")
+    "-D", "--save-dotfile", metavar="FILE", help="Write the action graph to FILE, in dot format."
 )
 @click.option(
     "--graph",
@@ -82,16 +82,16 @@ TICKET_HELP = "Set a ticket to granted, revoked, standby or active."
     "-a",
     "--all-actions",
     is_flag=True,
-    help=("With -D, also include actions that do not need to run."),
+    help="With -D, also include actions that do not need to run.",
 )
 @click.option(
-    "-I", "--save-input", metavar="FILE", help=("Save the CIB before the actions are simulated.")
+    "-I", "--save-input", metavar="FILE", help="Save the CIB before the actions are simulated."
 )
 @click.option(
     "-O",
     "--save-output",
     metavar="FILE",
-    help=("Save the CIB after the actions have been simulated."),
+    help="Save the CIB after the actions have been simulated.",
 )
 @click.option(
     "-t", "--set-datetime", metavar="TIME", help="Simulate the cluster at TIME (ISO 8601)."
@@ -114,10 +114,10 @@ TICKET_HELP = "Set a ticket to granted, revoked, standby or active."
     help="Simulate the failure of an operation, specified as RSC_TASK_MS@NODE=RC.",
 )
 @click.option(
-    "-q", "--quorum", metavar="BOOL", help=("Set whether the simulated cluster has quorum.")
+    "-q", "--quorum", metavar="BOOL", help="Set whether the simulated cluster has quorum."
 )
 @click.option(
-    "-w", "--watchdog", metavar="BOOL", help=("Set whether the simulated cluster has a watchdog.")
+    "-w", "--watchdog", metavar="BOOL", help="Set whether the simulated cluster has a watchdog."
 )
 @click.option("-g", "--ticket-grant", multiple=True, metavar="TICKET", help="Grant a ticket.")
 @click.option("-r", "--ticket-revoke", multiple=True, metavar="TICKET", help="Revoke a ticket.")

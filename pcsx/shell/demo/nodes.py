@@ -1,4 +1,4 @@
-"""The demo's nodes: real daemons on loopback addresses, each with a simulated power switch.
+"""The demo's nodes: real daemons on loopback addresses, each with a simulated fence device.
 
 A switch is a file that the fence agent `fence_pcsx_demo` writes. All files are in one temporary
 directory. The processes of a node are those with its run directory in their environment: the
@@ -33,7 +33,7 @@ SERVICE_PORT: Final = 8080
 
 @dataclass()
 class DemoNode:
-    """One node: its name and address, its directory (*place*), its power switch and its daemon."""
+    """One node: its name and address, its directory (*place*), its power state and its daemon."""
 
     name: str
     address: str

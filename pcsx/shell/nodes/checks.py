@@ -72,10 +72,12 @@ def try_on_node(run: CommandContext, entry: ConfiguredCheck, node: str) -> Check
         timeout_ms=limit_ms,
         node=node,
     )
+
     try:
         response = run.source.call(request, (limit_ms + STARTUP_MS) / 1000)
     except (Failed, NotAuthorised, Refused) as error:
         return CheckResult(entry.resource, check.label, node, None, str(error))
+
     has_run = not response["status"] and (response["rc"] == 0 or response["reason"])
     has_passed = response["rc"] == 0 if has_run else None
     return CheckResult(

@@ -34,6 +34,7 @@ def read_evidence() -> Evidence:
         ) from error
     if is_from_pcsx(cib):
         raise NoCluster("this cluster is managed by pcsx", "Omit --pacemaker.")
+
     node = _query("crm_node", "--name").strip() or os.uname().nodename
     corosync_conf = _first_text(tools.COROSYNC_CONF)
     sbd_config = _first_text(*SBD_CONFIGS)

@@ -26,18 +26,22 @@ def parse_votes(text: str, names: Mapping[str, str]) -> CorosyncVotes | None:
     device = _section(quorum, "device")
     if options.get("provider") != "corosync_votequorum":
         return None
+
     votes: dict[str, int] = {}
     for node in (dict(section.keys) for section in _section(root, "nodelist").inside):
         name = names.get(node.get("nodeid", "")) or node.get("name") or node.get("ring0_addr", "")
         votes[name] = count_of(node.get("quorum_votes", ""), 1)
+
     has_device = "model" in dict(device.keys)
     device_votes = 0
     if has_device:
         is_lms = dict(_section(device, "net").keys).get("algorithm") == "lms"
         device_votes = count_of(dict(device.keys).get("votes", ""), len(votes) - 1 if is_lms else 1)
+
     # With a node list, Corosync uses expected_votes only to raise the sum.
     listed = sum(votes.values()) + device_votes if votes else 0
     expected = max(listed, count_of(options.get("expected_votes", ""))) or len(names)
+
     tie_breakers = _tie_breakers(options, names)
     is_pair = len(votes or names) <= 2 and not (has_device or tie_breakers)
     is_two_node = is_pair and options.get("two_node") == "1"

@@ -74,10 +74,12 @@ class CibExplanation:
         self.sanitized = sanitized
         context = click.get_current_context(silent=True)
         self.root = root or (context.find_root().command if context is not None else None)
+
         self.work, self.transition = self.decided(cib)
         self.explainer = Explainer(self.work)
         self.is_past_transition = False
         """Whether *cib* is the input of a transition that the daemon has stored."""
+
         self.fencing: FencingSummary | None = None
         """The state of the cluster's fencing, if a running cluster reports it."""
         self.silent: Collection[str] = ()

@@ -106,57 +106,84 @@ class Incident:
 
 def incidents_in(events: Iterable[EventJson]) -> list[Incident]:
     """Return the latest incidents in *events*. Both are ordered oldest first."""
-    incidents: list[Incident] = []
-    by_lost_node: dict[str, Incident] = {}
-    down: dict[str, list[tuple[Incident, Interruption]]] = {}
-    restarted: dict[str, list[tuple[Incident, Interruption]]] = {}
-
-    def interrupt(incident: Incident, name: str, node: str) -> None:
-        interruption = Interruption(name, node, incident.began_ms)
-        incident.interruptions.append(interruption)
-        for _, earlier in down.get(name, ()):
-            earlier.is_open = False
-        down.setdefault(name, []).append((incident, interruption))
-
+    grouper = _IncidentGrouper()
     for event in events:
-        node = event["node"]
-        name = event["service"]
-        if event["kind"] == EventKind.NODE and event["task"] == EventTask.LOST:
-            incident = by_lost_node[node] = Incident(event["began_ms"], [event])
-            incidents.append(incident)
-            for service in event["services"]:
-                interrupt(incident, service, node)
+        grouper.add(event)
+    return grouper.incidents[-INCIDENTS_MAX:]
+
+
+class _IncidentGrouper:
+    """Assigns each event to the incident that it begins or continues."""
+
+    def __init__(self) -> None:
+        self.incidents: list[Incident] = []
+        self._by_lost_node: dict[str, Incident] = {}
+        self._down: dict[str, list[tuple[Incident, Interruption]]] = {}
+        """The outages of each service that is down."""
+        self._restarted: dict[str, list[tuple[Incident, Interruption]]] = {}
+        """The outages that each service's last start has ended, in case that start fails."""
+
+    def add(self, event: EventJson) -> None:
+        task = event["task"]
+        if event["kind"] == EventKind.NODE and task == EventTask.LOST:
+            self._by_lost_node[event["node"]] = self._begin_incident(event, event["services"])
         elif event["interrupts"]:
-            if (outages := restarted.pop(name, [])) and event["services"]:  # it has not worked
-                down[name] = outages
-                for _, interruption in outages:
-                    interruption.to = ""
-                    interruption.back_ms = 0
-                    interruption.is_open = True
-            last = down[name][-1][0] if name in down else None
-            if last is not None and event["at_ms"] - last.events[-1]["at_ms"] < SAME_INCIDENT_MS:
-                last.events.append(event)
-            else:
-                incidents.append(Incident(event["began_ms"], [event]))
-                interrupt(incidents[-1], name, node)
-        elif event["ends_outage"] or event["task"] == EventTask.FOUND:
-            outages = restarted[name] = down.pop(name, [])
-            for incident, interruption in outages:
-                _close_interruption(incident, interruption, event)
-            if outages and outages[0][1].back_ms and not outages[0][0].node:
-                # If the start of a move has failed, the downtime began with the planned stop.
-                first = outages[0][1]
+            self._add_failure(event)
+        elif event["ends_outage"] or task == EventTask.FOUND:
+            self._add_recovery(event)
+        elif task in (EventTask.START, EventTask.RESTART, EventTask.MOVE):
+            # A later start does not belong to that outage.
+            self._restarted.pop(event["service"], None)
+        elif event["node"] in self._by_lost_node:
+            self._add_to_lost_node(event)
+
+    def _begin_incident(self, event: EventJson, services: Iterable[str]) -> Incident:
+        incident = Incident(event["began_ms"], [event])
+        self.incidents.append(incident)
+
+        for name in services:
+            interruption = Interruption(name, event["node"], incident.began_ms)
+            incident.interruptions.append(interruption)
+            for _, earlier in self._down.get(name, ()):
+                earlier.is_open = False
+            self._down.setdefault(name, []).append((incident, interruption))
+        return incident
+
+    def _add_failure(self, event: EventJson) -> None:
+        name = event["service"]
+        outages = self._restarted.pop(name, [])
+        if outages and event["services"]:  # the restart has not worked, so they continue
+            self._down[name] = outages
+            for _, interruption in outages:
+                interruption.to = ""
+                interruption.back_ms = 0
+                interruption.is_open = True
+
+        if name in self._down:
+            incident, _ = self._down[name][-1]
+            if event["at_ms"] - incident.events[-1]["at_ms"] < SAME_INCIDENT_MS:
+                incident.events.append(event)
+                return
+        self._begin_incident(event, [name])
+
+    def _add_recovery(self, event: EventJson) -> None:
+        outages = self._down.pop(event["service"], [])
+        self._restarted[event["service"]] = outages
+        for incident, interruption in outages:
+            _close_interruption(incident, interruption, event)
+
+        # If the start of a move has failed, the downtime began with the planned stop.
+        if outages:
+            incident, first = outages[0]
+            if first.back_ms and not incident.node:
                 first.began_ms = min(first.began_ms, event["at_ms"] - event["away_ms"])
-        elif event["task"] in (EventTask.START, EventTask.RESTART, EventTask.MOVE):
-            restarted.pop(name, None)  # a later start does not belong to that outage
-        elif node in by_lost_node and (
-            event["kind"] == EventKind.FENCING
-            or event["task"] in (EventTask.FENCE, EventTask.LEASE_EXPIRED, EventTask.ONLINE)
-        ):
-            by_lost_node[node].events.append(event)
-            if event["task"] == EventTask.ONLINE:
-                del by_lost_node[node]
-    return incidents[-INCIDENTS_MAX:]
+
+    def _add_to_lost_node(self, event: EventJson) -> None:
+        tasks = (EventTask.FENCE, EventTask.LEASE_EXPIRED, EventTask.ONLINE)
+        if event["kind"] == EventKind.FENCING or event["task"] in tasks:
+            self._by_lost_node[event["node"]].events.append(event)
+        if event["task"] == EventTask.ONLINE:
+            del self._by_lost_node[event["node"]]
 
 
 def _close_interruption(incident: Incident, interruption: Interruption, event: EventJson) -> None:

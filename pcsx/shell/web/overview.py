@@ -130,6 +130,7 @@ def _node(node: StatusNode, cluster: StatusCluster) -> NodeRow:
         text = "reachable, but not a member"
     elif phase in ("lost", "off") and not cluster["quorate"]:
         text = "unreachable"  # it may be healthy, in the partition that has quorum
+
     return {
         "name": node["name"],
         "phase": phase,
@@ -150,7 +151,10 @@ def _phase(node: StatusNode, fencing: FencingSummary) -> str:
     if node["online"]:
         if node.get("reach") == "suspect":
             return "silent"
-        return "standby" if node["standby"] else "maintenance" if node["maintenance"] else "online"
+        if node["standby"]:
+            return "standby"
+        return "maintenance" if node["maintenance"] else "online"
+
     if node.get("why") == "heard":
         return "heard"
     if awaits_lease(fencing, node["name"]):
@@ -329,9 +333,9 @@ def _verdict(
     if not state["cluster"]["quorate"]:
         return "critical", "No quorum"
     if down and all(_is_moving(row) for row in services if row["id"] in down) and not offline:
-        return "warning", f"{format_names(down)} {'is' if len(down) == 1 else 'are'} starting"
+        return "warning", f"{format_names(down)} {_verb(down)} starting"
     if down:
-        return "critical", f"{format_names(down)} {'is' if len(down) == 1 else 'are'} down"
+        return "critical", f"{format_names(down)} {_verb(down)} down"
 
     if state["cluster"]["maintenance"]:
         return "warning", "Maintenance mode is on, so resources are not monitored"
@@ -369,12 +373,11 @@ def _progress(nodes: Sequence[NodeRow], rows: Sequence[ResourceRow]) -> list[str
     )
     if starting:
         return [f"starting on {format_names([*dict.fromkeys(starting)], 'nodes')}"]
+
     being_fenced = [node["name"] for node in nodes if node["phase"] == "fencing"]
-    return (
-        [f"waiting until {format_names(being_fenced, 'nodes')} is fenced"]
-        if down and being_fenced
-        else []
-    )
+    if down and being_fenced:
+        return [f"waiting until {format_names(being_fenced, 'nodes')} is fenced"]
+    return []
 
 
 def _headline_details(state: Status, nodes: Sequence[NodeRow]) -> list[str]:
@@ -393,9 +396,9 @@ def _headline_details(state: Status, nodes: Sequence[NodeRow]) -> list[str]:
 
 def format_names(names: Sequence[str], noun: str = "services") -> str:
     """Format up to three *names*, or else their number with *noun*."""
-    if len(names) > 2:
-        return f"{len(names)} {noun}" if len(names) > 3 else f"{names[0]}, {names[1]}, {names[2]}"
-    return " and ".join(names)
+    if len(names) > 3:
+        return f"{len(names)} {noun}"
+    return ", ".join(names) if len(names) == 3 else " and ".join(names)
 
 
 def _verb(names: Sequence[str]) -> str:
@@ -412,6 +415,7 @@ def difference(old: Overview | None, new: Overview) -> OverviewDelta:
     before = old["rows"]
     after = new["rows"]
     rows = {id: after.get(id) for id in after | before if before.get(id) != after.get(id)}
+
     delta: OverviewDelta = {"rows": rows} if rows else {}
     if old["cluster"] != new["cluster"]:
         delta["cluster"] = new["cluster"]

@@ -51,11 +51,9 @@ def status_text(view: MonitorView, options: Arguments, *, mask_secrets: bool) ->
         stopped = [*resources.inactive()] if show_inactive else []
         sections.append(["Inactive Resources:", *stopped] if stopped else [])
     elif "resources" in shown:
-        lines = [*resources.full_list()] or [
-            f"  * No {'' if show_inactive else 'active '}resources"
-        ]
         title = "Full List of Resources:" if show_inactive else "Active Resources:"
-        sections.append([title, *lines])
+        placeholder = "  * No resources" if show_inactive else "  * No active resources"
+        sections.append([title, *(list(resources.full_list()) or [placeholder])])
 
     if "attributes" in shown:
         sections.append(_attributes(work, chosen, mask_secrets=mask_secrets))

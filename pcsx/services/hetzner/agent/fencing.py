@@ -62,7 +62,7 @@ def _parse_server_id(plug: str) -> int:
 
 
 class HetznerPower:
-    """The power switches of a project's servers."""
+    """The fence device for a project's servers."""
 
     def __init__(self, options: Mapping[str, str]) -> None:
         self._is_status_query = options.get("action", "").lower() == "status"

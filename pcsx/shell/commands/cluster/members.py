@@ -629,6 +629,10 @@ def check(run: Run, words: list[str]) -> None:
         run.print("The checks on this node found no problems.")
 
 
+def _is_loopback(address: str) -> bool:
+    return ipaddress.ip_address(address.partition("%")[0]).is_loopback
+
+
 def _check_names(run: Run, nodes: list[DaemonNode], me: str) -> Iterator[Finding]:
     """Yield names that do not resolve here, or that wrongly resolve to a loopback address.
 
@@ -648,23 +652,18 @@ def _check_names(run: Run, nodes: list[DaemonNode], me: str) -> Iterator[Finding
                 yield Finding.info(
                     "name", name, f"added {name} to {HOSTS} with the address {configured[0]}"
                 )
-                continue
-            unknown.append(name)
+            else:
+                unknown.append(name)
             continue
-        loopbacks = [
-            entry for entry in resolved if ipaddress.ip_address(entry.split("%")[0]).is_loopback
-        ]
-        if (
-            name != me
-            and loopbacks
-            and configured
-            and not ipaddress.ip_address(configured[0]).is_loopback
-        ):
+
+        loopbacks = [address for address in resolved if _is_loopback(address)]
+        if name != me and loopbacks and configured and not _is_loopback(configured[0]):
             text = (
                 f"{name} resolves to the loopback address {loopbacks[0]} on this node, but the "
                 f"cluster uses {configured[0]}"
             )
             yield Finding.error("loopback", name, text, hint=f"Correct the line in {HOSTS}.")
+
     if unknown:
         text = f"cannot resolve {', '.join(unknown)} (this does not affect pcsx)"
         hint = (

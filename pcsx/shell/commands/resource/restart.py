@@ -30,12 +30,6 @@ def restart(run: Run, words: list[str]) -> None:
     Example:
         pcsx resource restart web --wait=120
     """
-    from pcsx.shell.change.waiting import require_members
-    from pcsx.shell.procedures.health import ServiceWatch
-    from pcsx.shell.procedures.leaving import reporting_fencings
-    from pcsx.shell.procedures.rollback import is_verified
-    from pcsx.shell.procedures.session import ProcedureSession
-
     are_ids = all(read.kind_of(run.cib(), id) for id in words)
     if len(words) > 1 and are_ids and words[1] not in read.node_names(run.cib()):
         for id in words:
@@ -47,6 +41,7 @@ def restart(run: Run, words: list[str]) -> None:
     if not 1 <= len(names) <= 2 or options:
         raise args.misused(run.usage)
     run.live_only("it waits for the resource", previews=True)
+
     id = names[0]
     kind = read.require_resource(run.cib(), id)
     if node and kind not in ("clone", "master", "bundle"):
@@ -55,12 +50,23 @@ def restart(run: Run, words: list[str]) -> None:
             f"To restart the whole resource, run: pcsx resource restart {id}",
         )
 
+    _restart_resource(run, id, node)
+
+
+def _restart_resource(run: Run, id: str, node: str) -> None:
+    """Stop *id* and let it start again. With *node*, restart only its instance there."""
+    from pcsx.shell.change.waiting import require_members
+    from pcsx.shell.procedures.health import ServiceWatch
+    from pcsx.shell.procedures.leaving import reporting_fencings
+    from pcsx.shell.procedures.rollback import is_verified
+    from pcsx.shell.procedures.session import ProcedureSession
+
     on_node = f" on {node}" if node else ""
     before = nodes_running(run, id)
     if not before:  # it may be in the middle of a move
         run.settle()
         before = nodes_running(run, id)
-    if not before or (node and node not in before):
+    if not _includes(before, node):
         raise Failed(f"'{id}' is not running{on_node}, so it cannot be restarted")
 
     wait_s = run.wait_s if run.wait_s is not None else LIMIT_S
@@ -84,12 +90,12 @@ def restart(run: Run, words: list[str]) -> None:
     with reporting_fencings(run), temporary_change(run, stop, wait_s):
         run.settle(wait_s)
         still_running = nodes_running(run, id)
-        if (node in still_running) if node else still_running:
+        if _includes(still_running, node):
             raise Failed(f"'{id}' did not stop on {', '.join(still_running)}", f"pcsx why {id}")
 
     run.settle(wait_s)
     after = nodes_running(run, id)
-    if not after or (node and node not in after):
+    if not _includes(after, node):
         raise Failed(f"'{id}' did not start again{on_node}", f"pcsx why {id}")
 
     if watch:
@@ -97,6 +103,11 @@ def restart(run: Run, words: list[str]) -> None:
         run.wanted.mark_verified()
     require_members(run, id)
     run.print(f"'{id}' is running again on {', '.join(after)}.")
+
+
+def _includes(running_on: list[str], node: str) -> bool:
+    """Return whether *node* is among the nodes *running_on*. Without *node*, any node counts."""
+    return node in running_on if node else bool(running_on)
 
 
 def _guard_restart(run: Run, id: str, node: str, stopped: Cib) -> None:

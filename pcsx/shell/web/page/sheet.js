@@ -160,7 +160,7 @@ function drawNode(overview, node, {plan, readOnly}) {
   const services = servicesOn(overview, node.name), loss = lossOf(overview, node.name);
   const isOffline = ["lost", "fencing", "off"].includes(node.phase);
 
-  // An earlier fencing explains neither a node that is back, nor one that has left by itself.
+  // An earlier fencing explains neither a node that is back, nor one that has left cleanly.
   const fencing = isOffline && !node.planned ? lazyElement("answer", async () => {
     const answer = await query("why", target);
     return [...drawWhy(answer, answer), command(answer.command)];
