@@ -68,12 +68,44 @@ def draw_database(random: Random) -> dict:
     return {name: random.choice(c) for name, c in choices.items() if random.random() < 0.5}
 
 
+def draw_application_with_volume(random: Random) -> dict:
+    """The size and the set of directories stay, because no rollback takes those back."""
+    values = draw_application(random) | {"nodes": ("n1", "n2"), "source": "n1", "size": "3G"}
+    values["data"] = tuple(random.sample(("/var/lib/x", "/etc/x"), 2))
+    if random.random() < 0.5:
+        values["encryption"] = "none"
+    return values
+
+
+def draw_stack(random: Random) -> dict:
+    choices = {
+        "compose": [("/srv/x/compose.yaml", "/srv/x/prod.yaml")],
+        "profiles": [("a",), ("a", "b")],
+        "images": [("web=shop:2",), ("web=shop:3", "db=postgres:17")],
+        "env_file": ["/etc/a"],
+        "ip": ["192.0.2.9", "192.0.2.10/24"],
+        "port": [80, "53/udp"],
+        "nodes": [("n1", "n2")],
+    }
+    values = {"compose": "/srv/x/compose.yaml", "engine": "docker", "project": "x", "data": "none"}
+    return values | {name: random.choice(c) for name, c in choices.items() if random.random() < 0.5}
+
+
+KINDS = (
+    ("postgresql", draw_database),
+    ("app", draw_application),
+    ("app", draw_application),
+    ("app", draw_application_with_volume),
+    ("app", draw_stack),
+)
+
+
 @pytest.mark.parametrize("seed", range(60))
 @pytest.mark.sample(6)
 def test_export_is_no_change_and_a_rollback_is_exact(shell: Shell, seed: int):
     random = Random(seed)
     shell.must("resource create db ocf:test:Stateful promotable")
-    recipe, draw = ("postgresql", draw_database) if seed % 4 == 0 else ("app", draw_application)
+    recipe, draw = KINDS[seed % len(KINDS)]
 
     settings_by_revision = {}
     for _ in range(3):
