@@ -12,9 +12,7 @@ import re
 from collections.abc import Collection, Iterator
 from dataclasses import field
 from datetime import datetime
-from typing import Final
-
-from lxml import etree
+from typing import TYPE_CHECKING, Final
 
 from pcsx.cib.changes.patch import diff
 from pcsx.cib.document import Cib
@@ -22,6 +20,9 @@ from pcsx.cib.editable import unseal
 from pcsx.cib.pacemaker.of_pacemaker import for_predictions, pacemaker_version
 from pcsx.common.lean import dataclass
 from pcsx.shell.crm.printing import show
+
+if TYPE_CHECKING:
+    from lxml import etree
 
 _OPERATION_ID: Final = re.compile(r"^(\top \S+ )\$id=\S+ ")
 """Ids of operations, which are not useful to a reader."""

@@ -118,6 +118,7 @@ def test_agent_imports_only_a_few_small_modules_from_pcsx(agent):
         "pcsx.common.locales",
         "pcsx.system.detach",
         "pcsx.system.files",
+        "pcsx.system.polling",
         "pcsx.system.process_state",
         "pcsx.system.programs",
         "pcsx.text.released_texts",
