@@ -1,7 +1,9 @@
 """The base classes of specifications: the typed values from which resources are built.
 
-A field that is declared with `key` is the user's. Any other field is *resolved*: pcsx chooses it
-once, such as a password, and `recall` finds it in the resources from then on.
+A field that is declared with `key` is the user's, and without a default required. A recipe may
+*detect* a better default on the nodes. Any other field is *resolved*: pcsx chooses it, such as a
+password. A `resolved_key` is stored with the revision, like the detected values, and `recall` finds
+the others in the resources.
 """
 
 from __future__ import annotations
@@ -96,9 +98,12 @@ class RecipeSpec:
         keys = cls.keys_by_name()
         unknown = values.keys() - keys.keys()
         for name, known in keys.items():
-            # A mistyped key has been reported already.
-            is_given = values.get(name, "") not in ("", ",", ()) or did_you_mean(unknown, [name])
-            if known.default is None and not (is_given or cls.can_omit(name, values)):
+            is_empty = values.get(name, "") in ("", ",", ())  # the comma is a list without entries
+            if known.default is not None or not is_empty or cls.can_omit(name, values):
+                continue
+
+            is_mistyped = bool(did_you_mean(unknown, [name]))
+            if not is_mistyped:  # that has been reported already
                 text = f"the recipe {cls.recipe} needs {name} ({known.text})"
                 yield Finding.error("recipe-value", name, text)
 
@@ -214,4 +219,7 @@ class ServiceSpec(RecipeSpec):
     @classmethod
     def update_values(cls, present: Values, given: Values) -> Values:
         """Return the values after `pcsx recipe` is repeated with *given*. Omitted ones stay."""
-        return {**given, **present, **{name: value for name, value in given.items() if value}}
+        merged = dict(given)  # first, so that the keys keep the command's order
+        merged.update(present)
+        merged.update((name, value) for name, value in given.items() if value)
+        return merged

@@ -22,9 +22,10 @@ _SCORE_OR_FAILURE: Final = re.compile(r"(?:master|fail-count|last-failure)-([^:#
 _DATABASE_RECORD: Final = re.compile(r"(.+)-(?:record(?:-[a-z]+)?|read-by)")
 _REPLICATION_RECORD: Final = re.compile(r"(.+)(?:-data-status|_REPL_INFO)")
 """The records of the stock agents pgsql, mysql, mariadb and redis."""
-_DATABASE_REQUESTS: Final = frozenset(
+_DATABASE_SUFFIXES: Final = frozenset(
     suffix for agent in AGENTS if agent.has_protected_records for suffix in agent.record_suffixes
 )
+"""What follows a database's id in the names of its further records."""
 _OTHER_SUFFIXES: Final = frozenset(
     suffix
     for agent in AGENTS
@@ -52,24 +53,31 @@ class RecordOwners:
         *set_id* is the set that holds the value. The resource may have been deleted, because a
         record outlives it as its data does.
         """
+        # By the name's form, such as `db-record` or `redis_REPL_INFO`.
         match = _DATABASE_RECORD.fullmatch(name)
         if match and (set_id == DATABASE_SET or self.is_database(match[1])):
             return match[1]
         if match := _REPLICATION_RECORD.fullmatch(name):
             return match[1]
+
+        # By a fixed name, which belongs to the first resource of an agent that uses it.
         for agents, names in _NAMES_BY_AGENT:
             if names.fullmatch(name):
                 return next((id for id in self.resources if agents.fullmatch(self._type(id))), "")
-        owner = self.owner_of(name)
-        suffixes = _DATABASE_REQUESTS if self.is_database(owner) else _OTHER_SUFFIXES
-        return owner if name == f"master-{owner}" or name.removeprefix(owner) in suffixes else ""
 
-    def owner_of(self, name: str) -> str:
+        # By an existing resource's id: its promotion score, or one of its agent's suffixes.
+        owner = self.named_after(name)
+        if name == f"master-{owner}":
+            return owner
+        suffixes = _DATABASE_SUFFIXES if self.is_database(owner) else _OTHER_SUFFIXES
+        return owner if name.removeprefix(owner) in suffixes else ""
+
+    def named_after(self, name: str) -> str:
         """Return the resource after which the attribute or property *name* is named, or "".
 
         Agents of replicated services prefix such names with their resource's id, as in `db-record`
         or `redis_REPL_INFO`. The longest matching id wins, so that `db` does not own the names of
-        `db-2`.
+        `db-2`. Only clones and databases count, except for scores and fail counts.
         """
         if match := _SCORE_OR_FAILURE.match(name):
             return match[1] if match[1] in self.resources else ""

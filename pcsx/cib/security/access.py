@@ -140,7 +140,7 @@ class Rights:
         if next(element.iterancestors("crm_config", "nodes"), None) is None:
             return False
         name = element.get("name", "")
-        return name.startswith(OWN_PREFIX) or bool(self._controls.owner_of(name))
+        return name.startswith(OWN_PREFIX) or bool(self._controls.named_after(name))
 
     def may_set(self, element: etree._Element, node: str, name: str) -> bool:
         """Return whether the subject may set the transient attribute *name* of *node*.

@@ -96,7 +96,7 @@ class AgentRights:
 
         # Whoever may change a secret may also read it, and agents need none of the cluster's.
         is_foreign = section != "resources" and owner.get("uname") != self._node.name
-        is_record = self._controls.owner_of(name) in self.own
+        is_record = self._controls.named_after(name) in self.own
         if is_foreign and not is_record and secrets_in(name, element.get("value", "")):
             return False
 
@@ -116,7 +116,7 @@ class AgentRights:
 
         Agents of replicated services set attributes of their peers and of their hosts.
         """
-        if self._controls.is_database(self._controls.owner_of(name)):
+        if self._controls.is_database(self._controls.named_after(name)):
             # the PostgreSQL agent runs only on cluster nodes, and a forced promotion would lose
             # commits
             return False
@@ -140,7 +140,7 @@ class AgentRights:
 
     def _is_unclaimed(self, name: str) -> bool:
         """Return whether *name* is not the score or replication state of another resource."""
-        owner = self._controls.owner_of(name)
+        owner = self._controls.named_after(name)
         return not owner or owner in self.own
 
     @cached_property

@@ -87,7 +87,7 @@ class Controls(RecordOwners):
         if pair_set.tag == "cluster_property_set" or set_owner.tag == "node":
             if name.startswith(RECORD_PREFIXES):
                 return self._tree.find("configuration/resources")
-            owner = self.owner_of(name)
+            owner = self.named_after(name)
             return self.resources[owner] if self.is_database(owner) else None
         if pair_set.tag == "instance_attributes" and name in PROTECTED_DATABASE_PARAMETERS:
             ids = (primitive.get("id", "") for primitive in set_owner.iter("primitive"))

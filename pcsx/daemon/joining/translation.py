@@ -7,6 +7,7 @@ other does. If the nodes can also reach each other at their own addresses, the s
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from ipaddress import ip_address
@@ -43,18 +44,23 @@ def behind_nat(name: str, public: str, own: str) -> str:
 
 
 class SetupPath(NamedTuple):
-    """The founder's connection from its *source* to the address *dialed*, as both ends saw it."""
+    """The founder's connection to a peer, as both ends saw it."""
 
     source: str
+    """The founder's own address."""
     dialed: Address
+    """The peer's public address."""
     seen_source: str
+    """The founder's public address."""
     seen_destination: str
+    """The peer's own address."""
 
 
 class TranslationCheck:
     """Tries the own addresses of the translated nodes, which the founder *me* has *paths* to.
 
     Once it `is_done`, there are `findings`, or the nodes must use the addresses in `own_hosts`.
+    *my_host* is the address that the user has given for the founder.
     """
 
     def __init__(self, me: str, my_host: str, paths: Mapping[str, SetupPath]) -> None:
@@ -69,13 +75,19 @@ class TranslationCheck:
             for name, path in paths.items()
             if is_translated(path.dialed.host, path.seen_destination)
         }
+        """The own address of each peer that is behind NAT."""
 
     def begin(self, numbers: Iterator[int]) -> list[Effect]:
         """Connect to each translated node at its own address."""
         # Machines in different private networks often have the same address, and would answer for
         # each other.
-        hosts = [*self._translated.values(), *{path.source for path in self._paths.values()}]
-        names = [name for name, host in self._translated.items() if hosts.count(host) == 1]
+        founders_hosts = {path.source for path in self._paths.values()}
+        users = Counter(self._translated.values())
+        names = [
+            name
+            for name, host in self._translated.items()
+            if users[host] == 1 and host not in founders_hosts
+        ]
 
         self._streams = {next(numbers): name for name in names}
         return [
@@ -101,6 +113,7 @@ class TranslationCheck:
         """The address that each translated node has on its interface."""
         hosts = dict(self._translated)
         for path in self._paths.values():
+            # The user has given the founder's public address, which it cannot bind.
             if path.seen_source == self._my_host and is_translated(path.source, path.seen_source):
                 hosts[self._me] = path.source
         return hosts
@@ -128,7 +141,8 @@ class TranslationCheck:
     def suspicion(self) -> Finding | None:
         """The error to report if the cluster does not form, because the founder is masqueraded.
 
-        The peers may still have a route to its own address, which the founder cannot test.
+        Here the user has given its own address. The peers may still have a route to that, which the
+        founder cannot test.
         """
         for name, path in self._paths.items():
             if name not in self._translated and is_translated(path.source, path.seen_source):

@@ -85,7 +85,9 @@ class WatchdogKeeper(MemberPart):
         self.policy = WatchdogPolicy(self.promise)
         self.lease = WatchdogLease()
         self._renew_at_ms: int | None = None
+        """When the lease is next renewed, or found to have ended."""
         self._update_at_ms: int | None = None
+        """Set while an `update` is put off to the next tick. That also sets the other deadlines."""
         self._record_at_ms: int | None = None
         """When the leader next compares the log with the members' promises."""
 
@@ -133,7 +135,7 @@ class WatchdogKeeper(MemberPart):
         """Disarm the watchdog, unless only a reset can stop a resource that is still running."""
         if self.lease.state is LeaseState.LOST:
             return []
-        return [SendFrame(guard) for guard in self.policy.disarm()]
+        return [SendFrame(command) for command in self.policy.disarm()]
 
     def _on_fence_order(self, order: messages.FenceOrder, now: Now) -> list[Effect]:
         """Reset this machine if the DC orders that, as after a failed stop."""
@@ -176,6 +178,8 @@ class WatchdogKeeper(MemberPart):
         was_lost = lease.is_lost
         is_quorate = state.quorum.quorate
 
+        # This node keeps quorum for `own_keep_ms` after its leader was last confirmed. That
+        # confirmation is fresh for as long as it lets any watchdog be fed.
         own_keep_ms = keep_ms(state.config.timers)
         confirmed_ms = self._ring.confirmed_ms
         fresh_until_ms = confirmed_ms + least_feed_ms(own_keep_ms)
@@ -193,14 +197,16 @@ class WatchdogKeeper(MemberPart):
         if not is_quorate and state.no_quorum_policy is QuorumPolicy.STOP:
             lease.give_up()
 
-        # Arming restarts the timer, which may be counting down for a daemon that has crashed.
+        # A watchdog that is not armed yet has no lease. It is armed only on a fresh confirmation,
+        # because arming restarts a timer that may be counting down for a daemon that has crashed.
         feed_until_ms = lease.feed_until_ms
-        if policy.fencing_wait_ms and not policy.timeout_ms and is_quorate:
+        is_about_to_arm = policy.fencing_wait_ms and not policy.timeout_ms
+        if is_about_to_arm and is_quorate:
             feed_until_ms = fresh_until_ms
 
         # The heart must have its deadline before a service can start.
-        guards = policy.next_commands(now, quorate=is_quorate, feed_until_ms=feed_until_ms)
-        effects: list[Effect] = [SendFrame(guard) for guard in guards]
+        commands = policy.next_commands(now, quorate=is_quorate, feed_until_ms=feed_until_ms)
+        effects: list[Effect] = [SendFrame(command) for command in commands]
         self._renew_at_ms = self._next_renewal_ms(feed_until_ms, now)
 
         if lease.is_lost != was_lost:
@@ -266,13 +272,13 @@ class WatchdogKeeper(MemberPart):
             self._record_soon(now)
 
         is_own = changed.node == sender == self._cluster_state.me
-        if is_own and WATCHDOG in attributes:
+        is_promise_delivered = is_own and WATCHDOG in attributes
+        if is_promise_delivered:
             self._on_delivered(attributes[WATCHDOG])
-        elif RUNS_PACEMAKER not in attributes:
-            return []
 
-        # The other parts have not stored these attributes yet.
-        self._update_at_ms = now.ms
+        # Not at once, because the other parts have not stored these attributes yet.
+        if is_promise_delivered or RUNS_PACEMAKER in attributes:
+            self._update_at_ms = now.ms
         return []
 
     def _on_delivered(self, value: str) -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Final
+from typing import Final, NamedTuple
 
 from pcsx.common.history_model import EventTask
 from pcsx.common.readiness_model import Readiness, ReadinessFacts
@@ -22,6 +22,11 @@ _TASKS: Final = {"lost": EventTask.READINESS_LOST, "whole": EventTask.READINESS_
 """The event for each state of failover readiness. `whole` means ready."""
 
 _Fault = tuple[str, ...]
+
+
+class _Verdict(NamedTuple):
+    facts: ReadinessFacts
+    readiness: Readiness
 
 
 def _list_faults(readiness: Readiness) -> set[_Fault]:
@@ -44,6 +49,16 @@ def _list_faults(readiness: Readiness) -> set[_Fault]:
     return faults
 
 
+def _describe_causes(facts: ReadinessFacts, readiness: Readiness) -> str:
+    causes = (cause for node in readiness["nodes"] for cause in node["why"].split("; ") if cause)
+    text = "; ".join(dict.fromkeys(causes))
+
+    # In an outage, the verdict's own text would repeat the event's headline.
+    if not text or (facts and has_outage(facts)):
+        return text
+    return f"{readiness['text']} ({text})"
+
+
 class ReadinessEvents(MemberPart):
     """Checks failover readiness on the leader whenever the cluster is idle.
 
@@ -63,9 +78,9 @@ class ReadinessEvents(MemberPart):
         self._facts = facts
         self._is_idle = is_idle
         self._check_ms = 0
-        self._last_task: EventTask | None = None
-        """The event that was missing from the history at the last check, if any."""
-        self._verdict: tuple[ReadinessFacts, Readiness] | None = None
+        self._seen_once: EventTask | None = None
+        """The event that the last check has found missing, and that the next one must confirm."""
+        self._verdict: _Verdict | None = None
         """The last inputs and their verdict. An idle cluster has the same at each check."""
         self._known_faults: set[_Fault] | None = None
         """The faults that the recorded losses cover. None until this node has seen one."""
@@ -86,11 +101,7 @@ class ReadinessEvents(MemberPart):
     def _pending_event(self) -> tuple[EventTask | None, str]:
         """Return the task and reason of the event that is missing from the history, if any."""
         try:
-            with reading_input():
-                facts = self._facts()
-                if self._verdict is None or self._verdict[0] != facts:
-                    self._verdict = facts, assess_readiness(facts)
-                readiness = self._verdict[1]
+            facts, readiness = self._assess()
         except PcsxError:  # `pcsx status` reports this bug; it must not crash the leader
             return None, ""
 
@@ -108,14 +119,14 @@ class ReadinessEvents(MemberPart):
         if task == _TASKS["whole"] and Reach.SUSPECT in map(state.reaches, state.members):
             return None, ""
 
-        reasons = dict.fromkeys(
-            cause for node in readiness["nodes"] for cause in node["why"].split("; ") if cause
-        )
-        if facts and has_outage(facts):  # the verdict's text would repeat the event's headline
-            return task, "; ".join(reasons)
-        if not reasons:
-            return task, ""
-        return task, f"{readiness['text']} ({'; '.join(reasons)})"
+        return task, _describe_causes(facts, readiness)
+
+    def _assess(self) -> _Verdict:
+        with reading_input():
+            facts = self._facts()
+            if self._verdict is None or self._verdict.facts != facts:
+                self._verdict = _Verdict(facts, assess_readiness(facts))
+        return self._verdict
 
     def _describe_new_faults(self, readiness: Readiness) -> str:
         """Return the faults that have appeared since a loss was recorded, or ""."""
@@ -134,21 +145,27 @@ class ReadinessEvents(MemberPart):
         """Record a change of failover readiness."""
         self._check_ms = now.ms + CHECK_MS
         task, reason = self._pending_event() if self._is_idle() else (None, "")
-        before = self._last_task
-        self._last_task = task
-        if task is None or task != before:
+        if task is None or task != self._seen_once:
+            self._seen_once = task
             self._adopt_faults()
             return []
 
+        # After a loss, only a further fault is an event. Once readiness is restored, any is.
         if task is EventTask.READINESS_LOST and self._verdict is not None:
-            self._known_faults = (self._known_faults or set()) | _list_faults(self._verdict[1])
+            self._known_faults = (self._known_faults or set()) | _list_faults(
+                self._verdict.readiness
+            )
         else:
             self._known_faults = None
 
-        self._last_task = None
+        self._seen_once = None
         return self._history_writer.record(task, reason, "", now)
 
     def _adopt_faults(self) -> None:
         """Assume that the faults that a new leader finds have been reported."""
-        if self._known_faults is None and self._verdict and self._verdict[1]["state"] == "lost":
-            self._known_faults = _list_faults(self._verdict[1])
+        if (
+            self._known_faults is None
+            and self._verdict
+            and self._verdict.readiness["state"] == "lost"
+        ):
+            self._known_faults = _list_faults(self._verdict.readiness)

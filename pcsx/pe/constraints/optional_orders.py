@@ -2,13 +2,13 @@
 
 That happens if they form a cycle, or if the first action is not in the transition. Pacemaker keeps
 such orders, and then never runs the actions. Orders within a group, clone or bundle are never
-dropped, and of the implicit ones, only that between a failed guest's probes and its connection.
+dropped. Neither are the scheduler's own orders, with one exception: `_remote_probes_before_resets`.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Final
+from typing import Final, NamedTuple
 
 from pcsx.cib.validation.loops import cyclic_components
 from pcsx.pe.actions.base import probes_of
@@ -21,8 +21,13 @@ REMOVAL_ORIGIN: Final = "#removal"
 
 Inputs = dict[int, tuple[int, ...]]
 """The ids of the actions that each action of a transition waits for, by its id."""
-_ResourceTask = tuple[str, str] | None
-"""A top-level resource and a task. It stands for all actions with that task in the resource."""
+
+
+class _ResourceTask(NamedTuple):
+    """It stands for all actions with that *task* in the top-level *resource*."""
+
+    resource: str
+    task: str
 
 
 def drop_blocking_optional_orders(work: WorkingSet, inputs: Inputs) -> Inputs:
@@ -34,7 +39,7 @@ def drop_blocking_optional_orders(work: WorkingSet, inputs: Inputs) -> Inputs:
         (first, then)
         for then, firsts in inputs.items()
         for first in firsts
-        if first not in inputs or cycle_of.get(first, -1) == cycle_of.get(then)
+        if first not in inputs or (first in cycle_of and cycle_of[first] == cycle_of.get(then))
     }
 
     # A pair that is also ordered by a mandatory constraint is not optional.
@@ -79,23 +84,32 @@ def _is_optional(ordering: Ordering) -> bool:
     """Return whether *ordering* is of the kind Optional or Serialize, or no longer configured."""
     if ordering.origin == REMOVAL_ORIGIN:
         return True
-    return bool(ordering.origin) and ordering.kind in (ORDERED, SERIALIZED)
+
+    is_configured = bool(ordering.origin)  # the id of its constraint
+    return is_configured and ordering.kind in (ORDERED, SERIALIZED)
 
 
 def _ordered_pairs(ordering: Ordering) -> Iterator[tuple[_ResourceTask, _ResourceTask]]:
     """Yield each (first, then) that *ordering* orders between two different resources."""
     for first in _resource_tasks(ordering.first_action, ordering.first_rsc, ordering.first_task):
         for then in _resource_tasks(ordering.then_action, ordering.then_rsc, ordering.then_task):
-            if first is not None and then is not None and first[0] != then[0]:
+            if first.resource != then.resource:
                 yield first, then
 
 
 def _resource_tasks(action: Action | None, rsc: Resource | None, task: str) -> set[_ResourceTask]:
-    if action is not None or rsc is None:
-        return set() if action is None else {_resource_task_of(action)}
-    return set(map(_resource_task_of, rsc.actions_by_key.get(f"{rsc.id}_{task}_0", ())))
+    """Return one side of an ordering, which names either an *action*, or a *task* of *rsc*."""
+    actions: list[Action] = []
+    if action is not None:
+        actions = [action]
+    elif rsc is not None:
+        actions = list(rsc.actions_by_key.get(f"{rsc.id}_{task}_0", ()))
+    return set(filter(None, map(_resource_task_of, actions)))
 
 
-def _resource_task_of(action: Action) -> _ResourceTask:
+def _resource_task_of(action: Action) -> _ResourceTask | None:
+    if action.rsc is None:
+        return None
+
     task = original_task(action)
-    return None if action.rsc is None else (action.rsc.topmost.id, BASE_TASK.get(task, task))
+    return _ResourceTask(action.rsc.topmost.id, BASE_TASK.get(task, task))

@@ -20,45 +20,55 @@ from pcsx.pe.simulation.injections import InjectedEvents
 from pcsx.pe.simulation.simulate import carry_out
 from pcsx.pe.simulation.whatif import inject_events
 
-_TRANSITIONS_MAX: Final = 4
+_TRANSITIONS_MAX: Final = 3
 _STATE_CHANGES: Final = ("start", "stop", "promote", "demote", "migrate_to", "stonith")
 
 
 def settle(cib: Cib, wall: datetime) -> tuple[Cib, WorkingSet, list[str]]:
-    """Return the CIB once no action is left, its plan, and the services' actions until then."""
+    """Return the CIB once no action is left, its plan, and the services' actions until then.
+
+    A cluster that keeps changing is returned as it is after `_TRANSITIONS_MAX` transitions.
+    """
     pending: list[str] = []
-    for remaining in reversed(range(_TRANSITIONS_MAX)):
-        work = working_set(cib, wall, sanitized=True)
-        transition = decide(work)
+    work = working_set(cib, wall, sanitized=True)
+    transition = decide(work)
+
+    for _ in range(_TRANSITIONS_MAX):
         joining = tuple(node.name for node in work.nodes if node.pending and not node.unclean)
-        is_busy = joining or any(
-            action.task in _STATE_CHANGES and action.node for action in transition.actions
-        )
-        if not (is_busy and remaining):
+        has_actions = any(step.task in _STATE_CHANGES and step.node for step in transition.actions)
+        if not (joining or has_actions):
             break
+
         pending += _describe_actions(work)
-        events = InjectedEvents(nodes_up=joining, attributes=_first_scores(work))
+        events = InjectedEvents(nodes_up=joining, attributes=tuple(_list_first_scores(work)))
         done = carry_out(cib, transition, wall=wall).cib
         cib = inject_events(done, events, wall, start_is_fatal=True).cib
+
+        work = working_set(cib, wall, sanitized=True)
+        transition = decide(work)
+
     return cib, work, [*dict.fromkeys(pending)]
 
 
 def _describe_actions(work: WorkingSet) -> Iterator[str]:
     for change in changes(work):
         rsc = work.by_id.get(change.resource)
-        if isinstance(rsc, Primitive) and not (
-            rsc.is_fence_device or (is_start_blocked(rsc) and not rsc.active)
-        ):
+        if not isinstance(rsc, Primitive) or rsc.is_fence_device:
+            continue
+
+        # The summary also lists a start that cannot run.
+        if rsc.active or not is_start_blocked(rsc):
             yield f"{change.word.lower()} {rsc.base_id} ({change.details})"
 
 
-def _first_scores(work: WorkingSet) -> tuple[str, ...]:
-    """Return a promotion score for each replica that joins a primary, as agents set one."""
-    return tuple(
-        f"master-{rsc.base_id}=1@{rsc.assigned.name}"
-        for top in work.resources
-        for rsc in top.primitives()
-        if rsc.promotable and rsc.assigned is not None and not rsc.active
-        if f"master-{rsc.base_id}" not in rsc.assigned.attrs
-        if any(other.next_role == Role.PROMOTED for other in top.primitives())
-    )
+def _list_first_scores(work: WorkingSet) -> Iterator[str]:
+    """Yield `NAME=VALUE@NODE` for the score that an agent sets once its replica has joined."""
+    for top in work.resources:
+        if not any(rsc.next_role == Role.PROMOTED for rsc in top.primitives()):
+            continue
+
+        for rsc in top.primitives():
+            name = f"master-{rsc.base_id}"
+            node = rsc.assigned
+            if rsc.promotable and node is not None and not rsc.active and name not in node.attrs:
+                yield f"{name}=1@{node.name}"

@@ -73,6 +73,7 @@ class ExecuteRequest(TypedDict):
     settings: list[str]
     like_unit: str
     environment_meta: str
+    """The value of `pcsx-environment`, which leads to the variables and secrets."""
     terminal: Terminal | None
 
 

@@ -17,6 +17,8 @@ from pcsx.shell.output.status import headline, summary_line
 Row = tuple[str, str]
 """A style (empty, `title`, `good`, `warning`, `critical`, `chosen`) and a line of text."""
 
+_FRAME_ROWS: Final = 4
+"""The headline and the keys, each with a blank row beside it."""
 KEYS: Final = "Enter why  s standby  f failures  / filter  n r e panes  ? help  q quit"
 _SIGNS: Final = {"critical": "✗ ", "warning": "! "}
 """Symbols before problems, so that their severity does not depend on colour."""
@@ -78,9 +80,9 @@ def rows(
         body.append((style, line))
 
     # Scroll so that the chosen row is in the middle of the room that the events leave.
-    event_rows = ["", *events[-_events_height(height) :]] if "events" in view.panes else []
-    title_height = 1 if event_rows else 0
-    room = max(height - 4 - len(event_rows) - title_height, 1)
+    event_rows = _list_event_rows(events, height) if "events" in view.panes else []
+    reserved = _FRAME_ROWS + (len(event_rows) + 1 if event_rows else 0)
+    room = max(height - reserved, 1)
     first = max(0, min(chosen_row - room // 2, len(body) - room))
     shown = body[first : first + room]
 
@@ -88,19 +90,18 @@ def rows(
     head = headline(value) if len(headline(value)) <= width else summary_line(value)
     lines: list[Row] = [(_headline_style(value), head + filtered), ("", "")]
     lines += shown + [("", "")] * (room - len(shown))
-    if event_rows:
-        lines += [
-            ("title", "Events"),
-            *(("", f"  {line}" if line else "") for line in event_rows[1:]),
-        ]
+    lines += event_rows
 
+    # The keys are in the last row, however small or large the terminal is.
     lines = lines[: height - 1]
     lines += [("", "")] * (height - 1 - len(lines))
     return [(style, line[:width]) for style, line in [*lines, ("keys", KEYS)]]
 
 
-def _events_height(height: int) -> int:
-    return max(height // 4, 1)
+def _list_event_rows(events: Sequence[str], height: int) -> list[Row]:
+    """Return the title, and the newest events in a quarter of the screen."""
+    newest = events[-max(height // 4, 1) :]
+    return [("title", "Events"), *(("", f"  {line}" if line else "") for line in newest)]
 
 
 def _headline_style(value: Status) -> str:
@@ -195,11 +196,13 @@ def _places(value: Status) -> dict[str, str]:
             role = resource["role"].lower() + (", failed," if resource["failed"] else "")
             by_role.setdefault(role, []).append(node)
     unknown = {leaf["name"] for leaf in leaves(value["resources"]) if "unknown_on" in leaf}
-    return {
-        name: " and ".join(f"{role} on {', '.join(sorted(on))}" for role, on in by_role.items())
-        or ("unknown" if name in unknown else "stopped")
-        for name, by_role in roles.items()
-    }
+
+    places = {}
+    for name, by_role in roles.items():
+        parts = [f"{role} on {', '.join(sorted(nodes))}" for role, nodes in by_role.items()]
+        inactive = "unknown" if name in unknown else "stopped"
+        places[name] = " and ".join(parts) or inactive
+    return places
 
 
 def _walk(resources: Sequence[StatusResource], depth: int) -> Iterator[tuple[int, StatusResource]]:

@@ -2,8 +2,9 @@
 
 This applies to any unhealthy container, and to a worker that has exited. Their cause is often an
 outside server, so a restart or a move of the whole stack would only add an outage. The stack's own
-health check decides whether it still answers. A check of a port cannot tell, so it is told once a
-restart has not helped the container behind that port, or one that it depends on.
+health check decides whether it still answers. But a check of a port passes as long as the engine's
+proxy listens. So the agent publishes the ports of containers that a restart has not helped, and of
+those that depend on them, and the check then fails.
 """
 
 from __future__ import annotations
@@ -30,6 +31,8 @@ PAUSES_S: Final = (10, 20, 40, 60, 120)
 """The pause after each consecutive restart of a container. The last one repeats."""
 RECOVERED_S: Final = 30
 """A container that is working this long after its restart has recovered."""
+_FAILED_AGAIN: Final = 2
+"""The number of failures from which a restart counts as having been in vain."""
 _ALL_PORTS: Final = (1, 65_535)
 
 
@@ -41,12 +44,17 @@ class _Restarts(NamedTuple):
     last_s: float
     service: str
 
+    @property
+    def has_not_helped(self) -> bool:
+        return self.failures >= _FAILED_AGAIN
+
 
 def find_fatal_failure(
     engine: Engine, settings: StackSettings, stack: Stack, failures: Sequence[ContainerFailure]
 ) -> ContainerFailure | None:
     """Return the first of *failures* that needs a recovery of the whole stack."""
-    stopped = [failure for failure in failures if not _is_unhealthy(failure.container)]
+    # A container that fails while it is running is only unhealthy.
+    stopped = [failure for failure in failures if not _is_running(failure.container)]
     side_services = _list_side_services(engine, settings, stack) if stopped else set()
 
     for failure in stopped:
@@ -67,7 +75,7 @@ def _list_side_services(engine: Engine, settings: StackSettings, stack: Stack) -
     return restarting - file.list_vital_services()
 
 
-def _is_unhealthy(container: StackContainer | None) -> bool:
+def _is_running(container: StackContainer | None) -> bool:
     return container is not None and container.state == "running"
 
 
@@ -89,7 +97,7 @@ class LoneRestarts:
     def record_start(self, failures: Sequence[ContainerFailure]) -> None:
         """Begin anew after a start of the stack, which has not cured its *failures*."""
         self._restarts = {
-            container.name: _Restarts(2, text, time.monotonic(), container.service)
+            container.name: _Restarts(_FAILED_AGAIN, text, time.monotonic(), container.service)
             for text, container, _ in failures
             if container is not None
         }
@@ -156,7 +164,7 @@ class LoneRestarts:
         reasons = {
             restarts.service: restarts.text
             for restarts in self._restarts.values()
-            if restarts.failures > 1
+            if restarts.has_not_helped
         }
         if not reasons:
             return []
@@ -177,6 +185,6 @@ class LoneRestarts:
 
 
 def _describe(restarts: _Restarts) -> AgentHealth:
-    if restarts.failures == 1:
+    if not restarts.has_not_helped:
         return warning(f"{restarts.text}, and was restarted")
     return critical(f"{restarts.text}, and a restart has not helped")
