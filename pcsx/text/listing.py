@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Final
+
+TYPE_CHECKING = False  # `pcsx status` would take almost twice as long with `typing`
+if TYPE_CHECKING:
+    from typing import Final
 
 _NAMES_MAX: Final = 4
 

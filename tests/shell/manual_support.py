@@ -22,7 +22,7 @@ BLOCK = re.compile(r"^```sh ?(\w*)(?: \w+)?\n(.*?)^```", re.S | re.M)
 def commands(page: Path, where: str) -> list[list[str]]:
     """Return the words of each command of *page* that runs there, without `pcsx`."""
     lines = [
-        line.removeprefix("sudo ").partition(" >")[0]
+        re.split(" [<>]", line.removeprefix("sudo "))[0]
         for place, text in BLOCK.findall(page.read_text())
         if place == where
         for line in text.replace("\\\n", "").splitlines()

@@ -63,7 +63,7 @@ def test_advised_commands_are_accepted(file: str, text: str):
 
 def plain(line: str) -> list[str]:
     """Return the words of a line as it is typed, without options before the command."""
-    words = shlex.split(re.split(r">| </", line)[0].rstrip("\\ "), comments=True)
+    words = shlex.split(re.split(r">| <[a-z/]", line)[0].rstrip("\\ "), comments=True)
     while len(words) > 1 and words[0].startswith("-"):
         words = words[2 if words[0] in ("-f", "--shadow", "--confirmed") else 1 :]
     return words

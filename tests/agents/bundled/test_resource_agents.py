@@ -37,6 +37,7 @@ ALONE = [
     not in (
         "app",
         "compose",
+        "deployment",
         "drbd-ipsec",
         "galera-tls",
         "hetzner-ip",

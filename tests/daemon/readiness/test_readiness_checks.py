@@ -9,8 +9,13 @@ from pcsx.daemon.state.messages import OperationFinished
 from pcsx.readiness.round_model import Activity, CheckCache, Examination
 
 
+def build_checks() -> ReadinessChecks:
+    state = MagicMock(config=MagicMock(level=8))
+    return ReadinessChecks(state, *(MagicMock() for _ in range(4)), boot=1)
+
+
 def test_round_yields_to_a_switchover_for_a_limited_time_unless_a_client_waits():
-    checks = ReadinessChecks(*(MagicMock() for _ in range(5)), boot=1)
+    checks = build_checks()
     checks.check_soon(MagicMock(ms=0))
     for ms, task, deadline_ms in (
         (100, "monitor", 500),
@@ -28,7 +33,7 @@ def test_proof_of_a_token_is_repeated_only_for_a_change_and_at_the_quick_interva
     monkeypatch.setattr(f"{ReadinessChecks.__module__}.readiness_basis", MagicMock())
     monkeypatch.setattr(ReadinessChecks, "_config_key", lambda _: b"key")
     monkeypatch.setattr(ReadinessChecks, "_list_watched", lambda _: frozenset())
-    checks = ReadinessChecks(*(MagicMock() for _ in range(5)), boot=1)
+    checks = build_checks()
     checks.runs = MagicMock(activity=Activity)
     checks.tick(MagicMock(ms=1))
 

@@ -104,7 +104,7 @@ def rules(chance: Random) -> Iterator[object]:
         yield " ".join(words)
         with suppress(PcsxError):
             part = rule_words.parse(words, agents=True, operations=True, text=chance.random() < 0.5)
-            element = rule_words.as_rule(part).to_xml()
+            element = rule_words.set_rule_element(etree.Element("configuration"), part, "rule")
             if chance.random() < 0.7:
                 spoil_xml(chance, element)
                 yield etree.tostring(element)

@@ -24,7 +24,7 @@ __all__ = ["shell"]
         ("fence list", "pcsx stonith status"),
         ("fence history", "pcsx stonith history?"),
         ("list nodes", "pcsx status nodes"),
-        ("logs web --follow", "journalctl -f"),
+        ("status --follow", "pcsx logs ID --follow"),
         ("resource check add web --http /health", "pcsx resource check add ID http://HOST"),
         ("node add n4", "pcsx cluster node add"),
         ("node resume n1", "pcsx node unstandby n1?"),

@@ -117,9 +117,11 @@ def _choose_secrets(spec: AppSpec, running: AppSpec, inputs: LocalInputs) -> Tab
         digests[name] = digest or staged.get(config.secret_property(spec.id, name), "")
 
     if missing := [name for name, digest in digests.items() if not digest]:
-        commands = (f"    pcsx app secret set {spec.id} {name} <FILE" for name in missing)
+        commands = (f"    pcsx app secret set {spec.id} {name}" for name in missing)
         text = f"the secret {missing[0]} of {spec.id} has no value"
-        raise invalid_value("secrets", text, "\n".join(["Run:", *commands]))
+        raise invalid_value(
+            "secrets", text, "\n".join(["Enter it, or pipe it in, with:", *commands])
+        )
     return Table(digests)
 
 
