@@ -8,6 +8,7 @@ from collections import deque
 from typing import Final
 
 from pcsx.errors import Failed
+from pcsx.file_service.follow import certbot
 from pcsx.files.local_files import locate_file
 from pcsx.readiness.drift import is_accepted
 from pcsx.readiness.machine.config_sources import (
@@ -91,6 +92,7 @@ class FileSearch:
             self.files.append(path)
             if target := locate_file(path).target:
                 self._queue.append(target)
+            self._queue += certbot.list_lineage(path)
         elif os.path.isfile(path) and (is_source or os.path.getsize(path) <= UNNAMED_BYTES_MAX):
             self._visit_file(path)
 
@@ -109,6 +111,7 @@ class FileSearch:
 
         self.files.append(path)
         self._bytes += os.path.getsize(path)
+        self._queue += certbot.list_accounts(path, content)
 
         for pattern in list_named_paths(content):
             if "*" in pattern:

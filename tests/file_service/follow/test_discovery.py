@@ -70,3 +70,25 @@ def test_files_beyond_the_limit_are_reported(place, monkeypatch):
     monkeypatch.setattr(discovery, "FILES_MAX", 1)
     (failure,) = FileSearch(FileCoverage((f"{place}/etc",))).failures
     assert "cert.pem is beyond the limit" in failure
+
+
+def test_certificate_brings_what_certbot_needs_to_renew_it(place):
+    top = place / "letsencrypt"
+    files = {
+        "renewal/shop.conf": "[renewalparams]\naccount = a1\n",
+        "accounts/acme.example.org/directory/a1/private_key.json": "{}",
+        "live/shop/cert.pem": None,
+        "live/shop/fullchain.pem": None,
+        "archive/shop/cert2.pem": "",
+        "archive/shop/fullchain2.pem": "",
+    }
+    unrelated = {"renewal/mail.conf": "", "accounts/acme.example.org/directory/b2/meta.json": ""}
+    for name, content in (files | unrelated).items():
+        (top / name).parent.mkdir(mode=0o755, parents=True, exist_ok=True)
+        if content is None:
+            (top / name).symlink_to(f"../../archive/shop/{(top / name).stem}2.pem")
+        else:
+            (top / name).write_text(content)
+
+    (place / "etc/main.conf").write_text(f"certificate {top}/live/shop/fullchain.pem")
+    assert search(place) == ["etc/main.conf", *sorted(f"letsencrypt/{name}" for name in files)]
