@@ -1,4 +1,7 @@
-"""Remember what a deploy has last put at each path, to tell that from an edit by hand."""
+"""Remember what deploys have done on this node, for the files that follow a service.
+
+They must tell a deployed file from an edit by hand, and a broken release from a broken edit.
+"""
 
 from __future__ import annotations
 
@@ -22,6 +25,21 @@ def is_deployed(store: FileStore, version: FileVersion) -> bool:
     with suppress(FileNotFoundError):
         return _locate_mark(store, version).read_text() == _identify(version)
     return False
+
+
+def mark_program(store: FileStore, resource: str, description: str) -> None:
+    """Record the *description* of the program that *resource* would now start."""
+    digest = digest_of(description.encode())
+    if read_program(store, resource) != digest:
+        mark = store.root / "programs" / resource
+        mark.parent.mkdir(mode=0o700, exist_ok=True)
+        write_atomically(mark, digest, is_durable=False)
+
+
+def read_program(store: FileStore, resource: str) -> str:
+    with suppress(FileNotFoundError):
+        return (store.root / "programs" / resource).read_text()
+    return ""
 
 
 def _locate_mark(store: FileStore, version: FileVersion) -> Path:

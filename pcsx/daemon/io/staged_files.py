@@ -13,6 +13,7 @@ import time
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -118,8 +119,13 @@ class StagedFiles:
         invocation = order.invocation
         deadline_ms = boottime_ms() + invocation.timeout_ms
 
+        assert invocation.recorded is not None
+        started = invocation.recorded.started
+        parameters = repr((started.agent, started.params))
+        prepare = partial(Installer.prepare_start, parameters=parameters)
+
         while True:
-            await self._change_files(child, resource, Installer.prepare_start)
+            await self._change_files(child, resource, prepare)
             exit = await self._run(child, invocation)
             if exit.code == 0 or self._killed[child].is_set():
                 break

@@ -21,6 +21,7 @@ from pcsx.file_service.follow.model import (
 )
 from pcsx.file_service.follow.revisions import PathState, supersede
 from pcsx.files.local_files import preview_file, write_file
+from pcsx.files.store import digest_of
 from pcsx.system.programs import run_program
 
 _RELOAD_TIMEOUT_S: Final = 30.0
@@ -36,9 +37,13 @@ class Installer:
         self._local = local
         self._deadline_s = deadline_s
 
-    def prepare_start(self) -> list[InstalledFile]:
-        """Install the staged files, because the resource is about to start."""
+    def prepare_start(self, parameters: str = "") -> list[InstalledFile]:
+        """Install the staged files, because the resource is about to start with *parameters*."""
         with self._local.editing() as state:
+            if (digest := digest_of(parameters.encode())) != state["parameters"]:
+                state["parameters"] = digest
+                state["rejected"] = {}
+
             staged = {} if is_rejected(state) else list_staged(state["paths"])
             state["install_error"] = ""
             try:

@@ -19,7 +19,7 @@ from pcsx.file_service.follow.model import (
     list_staged,
 )
 from pcsx.file_service.follow.revisions import StoredVersion
-from pcsx.files.deployed import is_deployed
+from pcsx.files.deployed import is_deployed, read_program
 from pcsx.files.local_files import FILE_BYTES_MAX, FileKind, FileVersion, Ownership, read_file
 from pcsx.files.places import StorePlaces
 from pcsx.files.store import FileStore, digest_of
@@ -76,6 +76,8 @@ def _load(path: Path) -> FollowState:
         fallbacks=Fallbacks(0, {}, {}),
         probation=None,
         rejected={},
+        program="",
+        parameters="",
         writing={},
         install_error="",
     )
@@ -98,12 +100,18 @@ class LocalFollowState:
         with self.store.locked(f"follow-{self.resource}"):
             state = _load(self.places.state)
             self.finish_writing(state)
+
+            # The failure may have been that of a release, which has been rolled back since.
+            if (program := read_program(self.store, self.resource)) != state["program"]:
+                state["program"] = program
+                state["rejected"] = {}
+
             yield state
             self.save(state)
 
     def save(self, state: FollowState) -> None:
         staged = {} if is_rejected(state) else list_staged(state["paths"])
-        is_pending = bool(staged or state["probation"])
+        is_pending = bool(staged or state["probation"] or state["rejected"])
 
         # In this order, so that no start after a power failure misses a staged file.
         if is_pending:

@@ -49,6 +49,9 @@ class FollowState(TypedDict):
     probation: Probation | None
     rejected: dict[str, str]
     """The fingerprints of all latest revisions, if the resource has failed with them here."""
+    program: str
+    parameters: str
+    """Digests of what was deployed and configured then. With others, the files get a new chance."""
     writing: FileSet
     """What is being written, so that it is not taken for an edit after a power failure."""
     install_error: str

@@ -58,10 +58,10 @@ class Node:
     def read(self, name: str = "shop.conf") -> str:
         return (self.files / name).read_text()
 
-    def start(self) -> str:
+    def start(self, parameters: str = "") -> str:
         """Return the configuration with which the resource starts."""
         with self.acting() as installer:
-            installer.prepare_start()
+            installer.prepare_start(parameters)
         pass_kernel_tick()
         self._record.touch()
         return self.read()

@@ -7,6 +7,7 @@ import pytest
 from pcsx.errors import Failed
 from pcsx.file_service.follow import installer
 from pcsx.file_service.follow.installer import Installer
+from pcsx.files.deployed import mark_program
 from tests.file_service.follow.nodes_support import Node, exchange
 
 
@@ -46,6 +47,22 @@ def test_fallback_is_reported_and_lasts_until_the_file_changes_again(nodes):
     edit(nodes, n2, "repaired")
     assert not (n1.warning or n2.warning)
     assert n1.start() == "repaired"
+
+
+@pytest.mark.parametrize("is_deploy", [False, True])
+def test_edit_is_not_blamed_for_a_program_that_has_been_rolled_back(nodes, is_deploy):
+    n1, n2, _ = nodes
+    edit(nodes, n1, "by hand")
+    n1.stop()
+    n2.start()
+    assert n2.fail().endswith("v1")
+    n2.stop()
+
+    if is_deploy:
+        mark_program(n2.local.store, "shop", "the former release")
+        exchange(*nodes)
+        assert not n2.warning
+    assert n2.start("" if is_deploy else "the former command") == "by hand"
 
 
 def test_failure_after_the_files_have_proven_to_work_changes_nothing(nodes):

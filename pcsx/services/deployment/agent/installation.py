@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
+from pcsx.files.deployed import mark_program
 from pcsx.files.store import FileStore, MissingObject
 from pcsx.services.compose.agent.inputs import StackInputs
 from pcsx.services.deployment.agent import accounts, releases
@@ -142,6 +143,10 @@ class Installation:
         releases.point_to_release(self.deployment)
         if self._inputs:
             self._inputs.remove_copies()
+
+        deployment = self.deployment
+        program = (deployment.release, deployment.env, deployment.secrets, deployment.stack)
+        mark_program(self._store, f"{deployment.app}-server", repr(program))
         return self.files.change_count > changes
 
     def remove_files(self) -> None:
