@@ -34,6 +34,8 @@ class RevisionTrial(TypedDict):
     """The number of the last revision that worked."""
     failures: list[str]
     """The ids of the service's failures from before."""
+    start: NotRequired[str]
+    """The id of the program's last start, if the revision may only be reloaded."""
 
 
 class Revision(NamedTuple):

@@ -179,6 +179,10 @@ class ServiceSpec(RecipeSpec):
         """Return whether the cluster may roll this back to *previous* unasked, if it fails."""
         return False
 
+    def is_reloaded_after(self, previous: Self) -> bool:
+        """Return whether the running program is asked to reload what differs from *previous*."""
+        return False
+
     @classmethod
     def list_new_contents(cls, before: Values, after: Values) -> list[str]:
         """Describe what differs between the detected values of two revisions, for the history."""

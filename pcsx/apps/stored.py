@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from itertools import pairwise
 
 from pcsx.apps.configured import ResourceIndex, agent_of, list_ids, walk_resources
 from pcsx.apps.keys import Table, Value, Values, text_of
@@ -115,6 +116,21 @@ class StoredService:
 
         kept = {name: self.manual[name] for name in names if wanted.get(name) == stored.get(name)}
         return kept, [name for name in names if name not in kept]
+
+    def list_reverted(self, values: Values) -> list[str]:
+        """Return the keys that `app set` has changed since the last `apply`, and *values* reset."""
+        wanted = _list_texts(values)
+        names: set[str] = set()
+        for older, newer in pairwise(self.revisions):
+            before = _list_texts(older.values)
+            after = _list_texts(newer.values)
+            if newer.cause == "apply":
+                names.clear()
+            elif newer.cause == "set":
+                names.update(name for name in before | after if before.get(name) != after.get(name))
+
+        present = _list_texts(self.revisions[-1].values)
+        return sorted(name for name in names if wanted.get(name) != present.get(name))
 
     def list_revisions_before(self, values: Values, now: str) -> list[Revision]:
         """Return the revisions to keep before a new one with *values*."""

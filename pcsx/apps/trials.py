@@ -1,7 +1,10 @@
 """The *trial* of a new revision: the cluster watches it, and rolls it back unless it works.
 
 A trial is stored with its revision, so it does not depend on the command that began it. It is over
-once its id is in the meta attribute `PASSED`, or the revision has been rolled back.
+once its id is in the meta attribute `PASSED_TRIALS`, or the revision has been rolled back.
+
+A program that cannot load its new files usually keeps running with the old ones. So a revision that
+was only reloaded passes *provisionally*, and its trial resumes at the program's next start.
 """
 
 from __future__ import annotations
@@ -14,6 +17,7 @@ from typing import Final, NamedTuple
 
 from pcsx.apps.configured import ResourceIndex
 from pcsx.apps.revisions import RevisionTrial, read_history
+from pcsx.cib.document import Cib
 from pcsx.cib.properties.options import PASSED_TRIALS, REVISIONS
 from pcsx.cib.resources.health_checks import FAILS, HOLDS, configured
 from pcsx.errors import Failed
@@ -22,6 +26,8 @@ from pcsx.pe.transition import REPORTED
 
 _PASSED_MAX: Final = 10
 """The ids of earlier trials stay, so that an undo does not begin one again."""
+_PROVISIONAL: Final = ":reloaded"
+"""The suffix of an id that has passed provisionally."""
 
 
 class OpenTrial(NamedTuple):
@@ -30,9 +36,28 @@ class OpenTrial(NamedTuple):
     app: str
     number: int
     trial: RevisionTrial
+    is_provisional: bool = False
+
+    def awaits_start(self, cib: Cib) -> bool:
+        """Return whether the program is still the process from before this revision."""
+        return self.trial.get("start") == identify_start(cib, self.app)
+
+
+def identify_start(cib: Cib, app: str) -> str:
+    """Return a value that changes when the program of *app* is stopped or started."""
+    path = f"status//lrm_resource[@id='{app}-server']/lrm_rsc_op[@operation='start']"
+    keys = sorted(operation.get("transition-key", "") for operation in cib.tree.iterfind(path))
+    return f"{zlib.crc32(repr(keys).encode()):08x}"
 
 
 def find_trial(index: ResourceIndex, app: str) -> OpenTrial | None:
+    """Return the trial of *app* that has no verdict yet."""
+    trial = find_watched_trial(index, app)
+    return None if trial is None or trial.is_provisional else trial
+
+
+def find_watched_trial(index: ResourceIndex, app: str) -> OpenTrial | None:
+    """Return that, or one that has passed provisionally."""
     meta = index.meta(app)
     if '"trial":{' not in meta.get(REVISIONS, ""):  # much faster than parsing it
         return None
@@ -40,19 +65,22 @@ def find_trial(index: ResourceIndex, app: str) -> OpenTrial | None:
     with suppress(Failed):  # the commands that need the revisions report their damage
         if history := read_history(index, app):
             newest = history.revisions[-1]
-            if newest.trial and newest.trial["id"] not in meta.get(PASSED_TRIALS, "").split():
-                return OpenTrial(app, newest.number, newest.trial)
+            passed = meta.get(PASSED_TRIALS, "").split()
+            if newest.trial and newest.trial["id"] not in passed:
+                is_provisional = newest.trial["id"] + _PROVISIONAL in passed
+                return OpenTrial(app, newest.number, newest.trial, is_provisional)
     return None
 
 
 def list_trials(index: ResourceIndex) -> list[OpenTrial]:
-    trials = (find_trial(index, resource.id) for resource in index.list_resources())
+    trials = (find_watched_trial(index, resource.id) for resource in index.list_resources())
     return [trial for trial in trials if trial]
 
 
-def add_passed(index: ResourceIndex, trial: OpenTrial) -> str:
+def add_passed(index: ResourceIndex, trial: OpenTrial, *, is_provisional: bool = False) -> str:
     """Return the value of `PASSED_TRIALS` that ends *trial*."""
-    ids = [*index.meta(trial.app).get(PASSED_TRIALS, "").split(), trial.trial["id"]]
+    id = trial.trial["id"] + (_PROVISIONAL if is_provisional else "")
+    ids = [*index.meta(trial.app).get(PASSED_TRIALS, "").split(), id]
     return " ".join(ids[-_PASSED_MAX:])
 
 

@@ -6,7 +6,7 @@ import pytest
 
 from pcsx.apps.configured import ResourceIndex
 from pcsx.apps.revisions import read_history, write_history
-from pcsx.apps.trials import Health, add_passed, assess, find_trial, list_failure_ids
+from pcsx.apps.trials import Health, add_passed, assess, find_trial, list_failure_ids, list_trials
 from pcsx.cib.document import Cib
 from pcsx.cib.editable import seal, unseal
 from pcsx.cib.properties.options import PASSED_TRIALS
@@ -99,6 +99,16 @@ def on_trial(shell):
 def test_trial_is_over_once_it_has_passed(on_trial):
     on_trial.set_meta("shop", PASSED_TRIALS, add_passed(on_trial, find_trial(on_trial, "shop")))
     assert find_trial(on_trial, "shop") is None
+
+
+def test_reloaded_revision_has_a_verdict_but_is_still_watched(on_trial):
+    trial = find_trial(on_trial, "shop")
+    on_trial.set_meta("shop", PASSED_TRIALS, add_passed(on_trial, trial, is_provisional=True))
+    assert find_trial(on_trial, "shop") is None
+    assert list_trials(on_trial) == [trial._replace(is_provisional=True)]
+
+    on_trial.set_meta("shop", PASSED_TRIALS, add_passed(on_trial, trial))
+    assert not list_trials(on_trial)
 
 
 def test_only_the_current_trial_is_rolled_back(shell, on_trial):

@@ -109,6 +109,28 @@ def test_changed_file_is_reloaded_and_a_repeat_changes_nothing(cluster: Cluster)
     assert json.loads(set_secret(cluster, SECRET).out)["changed"] is False
 
 
+def crash(cluster: Cluster) -> None:
+    """Kill the program, and wait for one that stays."""
+    facts = fetch(cluster)
+    cluster.lab[facts["node"]].run(f"kill -KILL {facts['pid']}")
+    until(lambda: fetch(cluster).get("pid") not in (None, facts["pid"]), 120, "it is back")
+    cluster.pcsx("resource cleanup --wait")
+
+
+def test_reloaded_file_is_rolled_back_only_if_the_next_start_fails(cluster: Cluster):
+    crash(cluster)
+    assert versions(cluster)[1] == "reloaded"
+
+    on_first(cluster, write_files({"shop.conf": "broken"}))
+    apply(cluster)
+    crash(cluster)
+    assert versions(cluster)[1] == "reloaded"
+    assert "was rolled back" in cluster.pcsx("status").out
+
+    on_first(cluster, write_files({"shop.conf": "repaired"}))
+    apply(cluster)
+
+
 def test_edit_by_hand_survives_a_restart_and_blocks_its_replacement(cluster: Cluster):
     cluster.lab[fetch(cluster)["node"]].run("echo hotfix >/etc/shop/shop.conf")
     cluster.pcsx("resource restart shop-deploy")
@@ -138,7 +160,7 @@ def test_rollback_restores_a_secret_that_no_output_shows(cluster: Cluster):
 def test_exec_passes_streams_and_status_from_any_node(cluster: Cluster):
     active = fetch(cluster)
     script = 'cat; echo "$HOSTNAME $(id -u) $VERSION $1" >&2; exit 3'
-    command = f"{PCSX} app exec shop -- bash -c {shlex.quote(script)} - '$HOME %n'"
+    command = f"{PCSX} app exec shop -- bash -c {shlex.quote(script)} '' '$HOME %n'"
     ran = cluster.lab[find_standby(cluster)].run(f"seq 200000 | {command}", check=False)
 
     assert (ran.status, ran.out.split()[-1]) == (3, "200000")

@@ -30,7 +30,7 @@ signal.signal(signal.SIGHUP, reload)
 reload()
 
 print("starting with", facts["secret"], flush=True)
-if facts["release"] == "broken":
+if "broken" in (facts["release"], facts["file"]):
     sys.exit("this release is broken")
 
 server = socket.create_server(("", {PORT}))

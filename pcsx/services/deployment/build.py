@@ -7,7 +7,7 @@ import shlex
 from collections.abc import Iterator
 from dataclasses import dataclass
 from posixpath import join, normpath
-from typing import Final
+from typing import Final, Self
 
 from pcsx.agents.command_unit import unit_name
 from pcsx.apps.elements import monitor, primitive, timeouts
@@ -97,6 +97,9 @@ class DeploymentSpec(DataSpec):
 
         path = normpath(join(self.release_directory or config.RELEASES_ROOT, program[1]))
         return shlex.quote(path) + self.command[program.end() :]
+
+    def is_reloaded_after(self, previous: Self) -> bool:
+        return bool(self.reload) and self.file_digests != previous.file_digests
 
     @classmethod
     def list_new_contents(cls, before: Values, after: Values) -> list[str]:

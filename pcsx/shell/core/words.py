@@ -304,7 +304,7 @@ class WordsCommand(click.Command):
 VerbBody = Callable[["Run", list[str]], None]
 
 
-_TAKES_EMPTY: Final = re.compile(r"(?<![=\w])(TEXT|VALUE)\b(?!=)")
+_TAKES_EMPTY: Final = re.compile(r"(?<![=\w])(TEXT|VALUE|ARGUMENT)\b(?!=)")
 """Arguments that may be empty. Others may not: an empty name often means "all" or "this node"."""
 
 

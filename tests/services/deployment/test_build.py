@@ -4,7 +4,10 @@ import tomllib
 
 import pytest
 
+from pcsx.apps.configured import ResourceIndex
 from pcsx.cib.edit.read import every_parameter
+from pcsx.cib.editable import seal, unseal
+from pcsx.services.deployment.config import SECRETS_SET, secret_property
 from pcsx.shell.services.app.secret_commands import normalize_secret
 from tests.apps.file_support import apply, must_apply, refuse
 
@@ -16,6 +19,7 @@ env = { DB_PASSWORD = "Canary 4711", WORKERS = "4" }
 files = { "/etc/shop/shop.conf" = "shop.conf" }
 migrate = "./migrate"
 """
+WITH_SECRET = f'{SHOP}secrets = ["KEY"]\n'
 
 
 @pytest.fixture(autouse=True)
@@ -55,6 +59,44 @@ def test_rollback_restores_the_release_and_the_files(shell, project):
 
     shell.must("app rollback shop")
     assert (params(shell), params(shell, "shop-server")) == before
+
+
+def set_secret(shell, digit):
+    """Give the secret KEY a new value, as `app secret set` does on a cluster."""
+    session = ResourceIndex(unseal(shell.cib))
+    session.set_property(SECRETS_SET, secret_property("shop", "KEY"), digit * 64)
+    session.generate_ids()
+    shell.path.write_bytes(seal(shell.cib, session.root).to_bytes())
+    must_apply(shell, WITH_SECRET)
+
+
+def test_rollback_of_a_release_does_not_keep_a_revoked_secret_in_use(shell, project):
+    set_secret(shell, "1")
+    (project / "build/serve").write_text("2")
+    set_secret(shell, "2")
+
+    assert "KEY returns to its earlier value" in shell("app rollback shop").err
+    shell.must("app set shop env.WORKERS=8")
+    assert params(shell)["secrets"].endswith("111")
+
+    must_apply(shell, WITH_SECRET)
+    assert params(shell)["secrets"].endswith("222")
+
+
+def test_rollback_of_a_secret_lasts(shell):
+    set_secret(shell, "1")
+    set_secret(shell, "2")
+    shell.must("app rollback shop")
+
+    must_apply(shell, WITH_SECRET)
+    assert params(shell)["secrets"].endswith("111")
+
+
+def test_file_says_which_values_of_app_set_it_replaces(shell):
+    must_apply(shell, SHOP)
+    shell.must("app set shop env.WORKERS=8")
+    assert "replaces env of shop" in must_apply(shell, SHOP).err
+    assert "replaces" not in must_apply(shell, SHOP.replace('"4"', '"6"')).err
 
 
 def test_setting_one_value_reads_no_file(shell, project):

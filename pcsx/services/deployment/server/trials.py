@@ -11,7 +11,7 @@ from datetime import UTC, datetime
 from typing import Final
 
 from pcsx.apps.configured import ResourceIndex
-from pcsx.apps.trials import Health, OpenTrial, add_passed, assess, list_trials
+from pcsx.apps.trials import Health, OpenTrial, add_passed, assess, list_failure_ids, list_trials
 from pcsx.change.impact.verification import Scope
 from pcsx.cib.document import Cib
 from pcsx.cib.editable import unseal
@@ -21,6 +21,7 @@ from pcsx.common.health import STABLE_S
 from pcsx.errors import PcsxError
 from pcsx.files.background import log
 from pcsx.files.peers import FilePeers
+from pcsx.pe.model import WorkingSet
 from pcsx.pe.read.working_set import working_set
 from pcsx.protocol import GetCib, Tool
 from pcsx.system.interpreter import python_command
@@ -41,6 +42,8 @@ class TrialWatcher:
         self._working_since_s: dict[str, float] = {}
         """By the trial's id."""
         self._retry_s: dict[str, float] = {}
+        self._excused: dict[str, list[str]] = {}
+        """The failures that there were when a provisional trial resumed."""
 
     def step(self, client: Client) -> float:
         """Look at the trials once, and return the seconds until the next look is due."""
@@ -49,13 +52,13 @@ class TrialWatcher:
             return IDLE_S
 
         try:
-            is_watching = self._watch(client)
+            wait_s = self._watch(client)
         except PcsxError:
             self._release()
             raise
 
-        if is_watching:
-            return POLL_S if self._working_since_s else RETRY_S
+        if wait_s is not None:
+            return wait_s
         self._release()
         self._idle_version = version
         return IDLE_S
@@ -65,33 +68,56 @@ class TrialWatcher:
             self._lock.close()
         self._lock = None
         self._working_since_s.clear()
+        self._excused.clear()
 
-    def _watch(self, client: Client) -> bool:
-        """Return whether a trial is under way."""
+    def _watch(self, client: Client) -> float | None:
+        """Return the seconds until the next look; None if there is no trial to watch."""
         if self._lock is None or self._lock.lost():
             self._release()
             if not _has_trials(client):
-                return False
+                return None
 
             self._lock = Lock(LOCK)
             self._lock.acquire()
 
         cib = Cib.from_bytes(client.call(GetCib(fresh=True))["cib"].encode())
         index = ResourceIndex(unseal(cib))
+        trials = list_trials(index)
+        due = [trial for trial in trials if not (trial.is_provisional and trial.awaits_start(cib))]
+
+        if due and self._judge(client, cib, index, due):
+            return POLL_S if self._working_since_s else RETRY_S
+        return IDLE_S if len(due) < len(trials) else None
+
+    def _judge(
+        self, client: Client, cib: Cib, index: ResourceIndex, trials: list[OpenTrial]
+    ) -> bool:
+        """End those of the *trials* that have a verdict. Return whether one is under way."""
         wall = datetime.now(UTC)
         work = working_set(cib, wall)
 
         is_watching = False
-        for trial in list_trials(index):
+        for trial in trials:
             is_busy = not Scope(frozenset(index.members(trial.app))).is_idle(cib, wall)
-            health, reason = assess(work, trial.app, trial.trial["failures"], is_busy=is_busy)
+            health, reason = assess(
+                work, trial.app, self._list_excused(work, trial), is_busy=is_busy
+            )
             is_watching |= health is not Health.DORMANT
 
             if self._has_passed(trial, health):
-                _record_pass(client, index, trial)
+                passed = add_passed(index, trial, is_provisional=trial.awaits_start(cib))
+                _record_pass(client, trial, passed)
+                del self._working_since_s[trial.trial["id"]]
             elif health is Health.FAILED:
                 self._roll_back(trial, reason)
         return is_watching
+
+    def _list_excused(self, work: WorkingSet, trial: OpenTrial) -> list[str]:
+        if not trial.is_provisional:
+            return trial.trial["failures"]
+
+        # The crash that has caused the restart says nothing about the new files.
+        return self._excused.setdefault(trial.trial["id"], list_failure_ids(work, trial.app))
 
     def _has_passed(self, trial: OpenTrial, health: Health) -> bool:
         """A broken program often starts, passes one check, and then exits."""
@@ -131,12 +157,12 @@ def _has_trials(client: Client) -> bool:
     )
 
 
-def _record_pass(client: Client, index: ResourceIndex, trial: OpenTrial) -> None:
+def _record_pass(client: Client, trial: OpenTrial, passed: str) -> None:
     words = (
         f"--resource={trial.app}",
         "--meta",
         f"--set-parameter={PASSED_TRIALS}",
-        f"--parameter-value={add_passed(index, trial)}",
+        f"--parameter-value={passed}",
     )
     # As an agent's change, it is neither in `pcsx history` nor in the way of `pcsx undo`.
     reply = client.call(Tool("crm_resource", words, (("PCSX_NODE", os.environ["PCSX_NODE"]),)))

@@ -19,6 +19,7 @@ from pcsx.change.intent import Intent
 from pcsx.cib.editable import unseal
 from pcsx.errors import Failed, Finding, Refused
 from pcsx.services.app.build import AppSpec
+from pcsx.services.deployment.rollback import restage_secrets
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
@@ -160,6 +161,12 @@ def rollback(run: Run, words: list[str]) -> None:
     target = _find_revision(service, words[1]) if words[1:] else _find_previous(service)
     values = service.keep_irreversible(target.values)
     change.update(recipe, service, values, target.detected, f"rollback to {target.number}")
+
+    restored = service.load(target._replace(values=values))
+    for name in restage_secrets(change.configured, service.spec, restored):
+        text = f"the secret {name} returns to its earlier value, until the next pcsx apply"
+        hint = f"If that value has been revoked, run: pcsx app secret set {service.id} {name}"
+        run.warn(text, code="also-changed", hint=hint)
     _commit(change)
 
 
@@ -197,7 +204,7 @@ def _commit(change: ServiceChange) -> None:
     change.commit()
 
 
-@command.verb("exec", usage="ID COMMAND...", intent=Intent.WAITS_ITSELF)
+@command.verb("exec", usage="ID COMMAND [ARGUMENT]...", intent=Intent.WAITS_ITSELF)
 def execute(run: Run, words: list[str]) -> None:
     """Run a command where an application's data is, as its user and with its environment.
 

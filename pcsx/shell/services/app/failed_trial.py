@@ -12,12 +12,13 @@ from pcsx.apps.configured import ResourceIndex
 from pcsx.apps.merge import ManualChanges, ThreeWayMerge
 from pcsx.apps.revisions import Revision, ServiceHistory, write_history
 from pcsx.apps.stored import StoredService
-from pcsx.apps.trials import find_trial
+from pcsx.apps.trials import find_watched_trial
 from pcsx.cib.document import Cib
 from pcsx.cib.editable import seal, unseal
 from pcsx.cib.properties.options import ROLLED_BACK
 from pcsx.errors import Failed
 from pcsx.protocol import Cleanup
+from pcsx.services.deployment.rollback import restage_secrets
 from pcsx.shell.agents.last_output import output_of_failed
 from pcsx.shell.change.temporary import retry
 from pcsx.shell.core.run import Run
@@ -32,7 +33,7 @@ def roll_back(run: Run, app: str, trial_id: str, reason: str) -> None:
     base = run.source.newest()
     workspace = Workspace(unseal(base))
     configured = ResourceIndex(workspace.root)
-    trial = find_trial(configured, app)
+    trial = find_watched_trial(configured, app)
     found = find_by_id(app, configured)
     if trial is None or found is None or trial.trial["id"] != trial_id:
         return
@@ -65,6 +66,7 @@ def _restore(
     spec = service.load(target._replace(values=values))
     merge = ThreeWayMerge(configured, service.base, ManualChanges.KEEP)
     merge.apply(spec.build_all())
+    restage_secrets(configured, service.spec, spec)
 
     *earlier, failed = service.revisions
     now = f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}"

@@ -109,12 +109,14 @@ def _read_file(name: str, salt: bytes, inputs: LocalInputs) -> ShippedFile:
 
 
 def _choose_secrets(spec: AppSpec, running: AppSpec, inputs: LocalInputs) -> Table:
-    """A secret in use keeps its value, or each deploy would undo the rollback of a bad one."""
+    """A file is applied with the newest values. Other changes keep those of a rollback."""
     staged = config.list_staged_secrets(inputs.cib) if spec.secrets else {}
     digests = {}
     for name in spec.secrets:
-        digest = inputs.new_secrets.get(name) or running.secret_digests.get(name)
-        digests[name] = digest or staged.get(config.secret_property(spec.id, name), "")
+        newest = staged.get(config.secret_property(spec.id, name), "")
+        in_use = running.secret_digests.get(name, "")
+        digest = (newest or in_use) if inputs.is_reread("secrets") else (in_use or newest)
+        digests[name] = inputs.new_secrets.get(name, digest)
 
     if missing := [name for name, digest in digests.items() if not digest]:
         commands = (f"    pcsx app secret set {spec.id} {name}" for name in missing)

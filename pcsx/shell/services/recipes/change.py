@@ -222,7 +222,9 @@ class ServiceChange:
         # Even a revision that changes no resource must carry on the trial of the one before.
         if not (planned.merge.has_changed or previous.revisions[-1].trial):
             return None
-        return self._trials.begin(spec.id, self.configured, running_number)
+
+        is_reload = spec.is_reloaded_after(previous.spec)
+        return self._trials.begin(spec.id, self.configured, running_number, is_reload=is_reload)
 
     @cached_property
     def _would_disclose_revisions(self) -> bool:

@@ -21,6 +21,7 @@ from pcsx.shell.services.recipes.change import (
     ServiceChange,
     describe_manual_changes,
 )
+from pcsx.text.listing import listed
 
 
 class FileChange(ServiceChange):
@@ -86,6 +87,10 @@ class FileChange(ServiceChange):
             planned = self.define(recipe, wanted, service, manual, detected=resolved)
 
         planned.findings += self._check_manual_changes(planned, service, list(kept), conflicts)
+        if service and (reverted := service.list_reverted(values)):
+            text = f"the file replaces {listed(reverted)} of {service.id}, from pcsx app set"
+            planned.findings.append(Finding.warning("manual-change", service.id, text))
+
         if planned.merge.has_changed or not is_same:
             self.store(planned, values, "apply")
         return planned

@@ -34,10 +34,10 @@ class TrialStarter:
         self._shipper = shipper
 
     def begin(
-        self, id: str, configured: ResourceIndex, running_number: int
+        self, id: str, configured: ResourceIndex, running_number: int, *, is_reload: bool
     ) -> RevisionTrial | None:
         """Return the trial for the next revision of *id*; None if it has nothing to go back to."""
-        from pcsx.apps.trials import find_trial, list_failure_ids
+        from pcsx.apps.trials import find_trial, identify_start, list_failure_ids
 
         run = self._run
         has_own_rollback = run.rollback_s or run.confirm_s
@@ -53,7 +53,11 @@ class TrialStarter:
 
         if not self._has_watcher:
             return None
-        return RevisionTrial(id=os.urandom(4).hex(), fallback=fallback, failures=failures)
+
+        trial = RevisionTrial(id=os.urandom(4).hex(), fallback=fallback, failures=failures)
+        if is_reload:
+            trial["start"] = identify_start(self._base, id)
+        return trial
 
     def _is_working(self, id: str, failures: list[str]) -> bool:
         from pcsx.apps.trials import Health, assess

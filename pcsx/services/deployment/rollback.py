@@ -1,0 +1,34 @@
+"""Decide how long a rollback takes an application's secrets back."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from pcsx.apps.configured import ResourceIndex
+from pcsx.apps.spec import ServiceSpec
+from pcsx.services.deployment.build import DeploymentSpec
+from pcsx.services.deployment.config import SECRETS_SET, secret_property
+
+
+def restage_secrets(
+    configured: ResourceIndex, current: ServiceSpec, restored: ServiceSpec
+) -> list[str]:
+    """Return the secrets that have their earlier values only until the next `apply`.
+
+    A rollback that changes nothing but secrets is meant for them, so it lasts. Any other is meant
+    for the release, and must not keep a revoked key in use.
+    """
+    if not (isinstance(current, DeploymentSpec) and isinstance(restored, DeploymentSpec)):
+        return []
+
+    changed = {
+        name: digest
+        for name, digest in restored.secret_digests.items()
+        if current.secret_digests.get(name) not in (None, digest)
+    }
+    if replace(restored, secret_digests=current.secret_digests) != current:
+        return list(changed)
+
+    for name, digest in changed.items():
+        configured.set_property(SECRETS_SET, secret_property(restored.id, name), digest)
+    return []
