@@ -170,6 +170,10 @@ class ResourceWatch:
                 with suppress(OSError):  # the failure is reported already
                     state["paths"][path] = own._replace(file=self.local.read_for_comparison(path))
             else:
+                # With its former time, a change would count as one that was made on a standby.
+                if read_stamp(path) != self._file_stamps[path]:
+                    continue
+
                 # An installed file keeps the node and the time at which it was really written.
                 is_known = file.is_same(own.file) and file.digest == own.file.digest
                 files[path] = own.file if is_known else file

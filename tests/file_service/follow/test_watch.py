@@ -2,13 +2,14 @@
 
 import os
 import stat
+from pathlib import Path
 
 import pytest
 
 from pcsx.file_service.follow import watch
 from pcsx.files.deployed import mark_deployed
 from pcsx.files.local_files import FileVersion
-from tests.file_service.follow.nodes_support import Node, exchange
+from tests.file_service.follow.nodes_support import Node, exchange, pass_kernel_tick
 
 
 def move(nodes: list[Node], source: Node, target: Node) -> str:
@@ -223,3 +224,20 @@ def test_content_is_on_no_disk_in_clear_text_but_in_its_file(nodes):
     stored = [path for node in nodes for path in node.home.rglob("*") if path.is_file()]
     holders = [path for path in stored if b"correct-horse" in path.read_bytes()]
     assert holders == [nodes[0].files / "shop.conf"]
+
+
+def test_change_while_the_files_are_being_read_is_not_taken_for_an_old_one(nodes, monkeypatch):
+    n1, n2, _ = nodes
+    n1.stop()
+    n2.start()
+    read = n2.local.read
+
+    def read_after_edit(path):
+        monkeypatch.setattr(n2.local, "read", read)
+        pass_kernel_tick()
+        Path(path).write_text("v2")
+        return read(path)
+
+    monkeypatch.setattr(n2.local, "read", read_after_edit)
+    exchange(*nodes)
+    assert n1.start() == "v2"
