@@ -476,6 +476,14 @@ def dispensable_data_of_a_held_application(site):
     site.choose("pcsx-data=none")
 
 
+@provokes(kinds.DEPLOY_ROLLED_BACK)
+def failed_deploy(site):
+    site.start(resources=f'<group id="shop">{SERVICE}</group>{POWER}')
+    site.must("resource meta shop 'pcsx-rolled-back=its start failed'")
+    site.read_status()
+    site.choose("pcsx-rolled-back=")
+
+
 # --- jobs
 
 
