@@ -163,7 +163,7 @@ def _assess_checks(work: WorkingSet, members: list[Primitive]) -> TrialVerdict:
         result = node.attrs.get(entry.attribute)
         if result == FAILS:
             text = f"the health check {entry.check.public_label} is failing on {node.name}"
-            return TrialVerdict(Health.FAILED, text)
+            return TrialVerdict(Health.FAILED, f"{text} (if it starts slowly, raise its start=)")
         if result != HOLDS:
             health = Health.CHANGING
     return TrialVerdict(health)

@@ -167,6 +167,12 @@ def test_exec_passes_streams_and_status_from_any_node(cluster: Cluster):
     assert ran.err == f"{active['node']} {active['uid']} 2 $HOME %n\n"
 
 
+def test_exec_ends_with_the_program(cluster: Cluster):
+    command = f"{PCSX} app exec shop -- sh -c 'echo begun; sleep 200'; echo $?"
+    restart = f"read && {PCSX} resource restart shop-server >/dev/null && cat"
+    assert on_first(cluster, f"({command}) | ({restart})").out == "143\n"
+
+
 def test_followed_log_continues_after_a_move(cluster: Cluster):
     target = find_standby(cluster)
     on_first(cluster, f"setsid -f timeout 120 {PCSX} logs shop --follow >/tmp/followed 2>&1")

@@ -179,7 +179,8 @@ command = top_level_command(
     """Apply the configuration in a TOML, crm, XML or JSON file (use - for standard input).
 
     A TOML file defines services, each in a table such as `[app.shop]` with the keys of its recipe.
-    A setting that was changed by hand stays, and is an error if the file changes it too.
+    A resource's setting that was changed by hand stays, and is an error if the file changes it
+    too. Values from `pcsx app set` are replaced.
 
     Objects defined in the file are created or updated, and all other objects are left unchanged.
     Resources that an operator has disabled, set to unmanaged or put into maintenance keep that

@@ -63,13 +63,23 @@ def _build_call(unit: str, request: ExecuteRequest) -> list[str]:
         *request["settings"],
         *list_unit_settings(request["environment_meta"], find_run_dir()),
     ]
+
+    # Otherwise it would go on here after the service has moved. One for the repair of a stopped
+    # program must outlast that program's further failures.
+    if request["like_unit"] and _is_active(request["like_unit"]):
+        settings.append(f"PartOf={request['like_unit']}")
+
     # The shell finds a relative program, and turns a signal into a status. systemd would report
     # SIGTERM as a success.
-    argv = ["/bin/sh", "-c", '"$@"; exit', request["app"], *request["argv"]]
+    argv = ["/bin/sh", "-c", 'trap : TERM; "$@"; exit', request["app"], *request["argv"]]
     streams = "--pty" if request["terminal"] else "--pipe"
     return build_systemd_run(
         unit, argv, settings, f"A command for {request['app']}", "--service-type=exec", streams
     )
+
+
+def _is_active(unit: str) -> bool:
+    return run_program(["systemctl", "is-active", "--quiet", "--", unit]).returncode == 0
 
 
 def _read_settings(unit: str) -> list[str]:

@@ -208,8 +208,8 @@ def _commit(change: ServiceChange) -> None:
 def execute(run: Run, words: list[str]) -> None:
     """Run a command where an application's data is, as its user and with its environment.
 
-    Input, output and the exit status are passed on. No shell expands the arguments. It works while
-    the program is stopped, if that has a volume.
+    Input, output and the exit status are passed on. No shell expands the arguments. It ends when
+    the program is stopped or moved. If there is a volume, it can also begin after a stop.
 
     \b
     Example: as root
