@@ -147,11 +147,11 @@ def test_blank_replacement_takes_over(cluster: VolumeCluster):
     token = max(cluster.run("pcsx cluster token 2>/dev/null").split(), key=len)
     cluster.run(f"systemctl enable --now pcsx && pcsx cluster join {token} {NET}.3", "n3")
 
-    # Then only the new machine is left to take over.
+    # Then only the new machine is left to take over. A node in standby would keep its copy.
     active = cluster.place("shop-server")
     (other,) = {"n1", "n2"} - {active}
     cluster.run(f"pcsx node standby {other} --wait={PATIENCE_S}")
-    await_second_copy(cluster, "n3")
+    cluster.run(f"pcsx volume relocate shop n3 --wait={PATIENCE_S}")
 
     machines.cut_power(active)
     until(lambda: cluster.place("shop-server") == "n3", PATIENCE_S, "n3 takes over", 3)
