@@ -14,7 +14,7 @@ from typing import Final
 from pcsx.services.volume.decisions import DiskState, NodeView
 from pcsx.services.volume.integrity import IntegrityRecord
 
-_RATE_MIN_KIB: Final = 2048
+_RATE_MIN_KIB: Final = 1024
 _PASS_S: Final = 24 * 3600
 _CLOCK_SKEW_S: Final = 3600
 

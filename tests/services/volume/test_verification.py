@@ -71,7 +71,7 @@ def test_pass_neither_starts_nor_finishes(changes):
 
 
 def test_large_volume_is_verified_within_a_day():
-    assert verification.choose_rate_kib(1 << 30) == 2048
+    assert verification.choose_rate_kib(1 << 30) == 1024
     assert verification.choose_rate_kib(8 << 40) * DAY_S == pytest.approx(8 << 30, rel=0.001)
 
 
