@@ -64,7 +64,7 @@ def sync(*paths: str | os.PathLike[str]) -> None:
 
 
 def sync_file_system(path: str | os.PathLike[str]) -> None:
-    """Flush the one file system that has *path*. `os.sync` would also wait for a frozen volume."""
+    """Sync the file system that contains *path*. `os.sync` would also wait for blocked ones."""
     import ctypes
 
     descriptor = os.open(path, os.O_RDONLY)

@@ -48,8 +48,9 @@ def follow_logs(
 
     entries: queue.Queue[tuple[str, JournalEntry]] = queue.Queue(maxsize=10_000)
     peers = FilePeers()
+    nodes = [only_node] if only_node else [*peers.online, *peers.offline]
 
-    for node in [only_node] if only_node else (*peers.online, *peers.offline):
+    for node in nodes:
         for source in sources:
             arguments = (node, source, since_s, entries)
             threading.Thread(target=_follow_node, args=arguments, daemon=True).start()

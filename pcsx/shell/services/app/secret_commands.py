@@ -167,8 +167,8 @@ def list_secrets(run: Run, words: list[str]) -> None:
 
 
 def _list_staged(cib: Cib, app: str) -> list[str]:
-    names = [name.rpartition(".")[2] for name in config.list_staged_secrets(cib)]
     staged = config.list_staged_secrets(cib)
+    names = [name.rpartition(".")[2] for name in staged]
     return [name for name in names if config.secret_property(app, name) in staged]
 
 

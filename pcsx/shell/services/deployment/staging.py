@@ -53,7 +53,10 @@ def stage_deployment(spec: AppSpec, site: Site) -> AppSpec:
 
 def _require_own_files(spec: AppSpec, site: Site) -> None:
     """Two applications that install one path would keep replacing each other's file."""
-    for id in site.configured.with_type(AGENT.type) if spec.files else ():
+    if not spec.files:
+        return
+
+    for id in site.configured.with_type(AGENT.type):
         try:
             other = Deployment.parse(site.configured.params(id))
         except ValueError:
@@ -83,9 +86,10 @@ def _choose_account(user: str, site: Site) -> Account:
     groups = (node.query("group", user).out.split(":") for node in nodes)
     gid = next((int(fields[2]) for fields in groups if len(fields) > 2), None)
 
+    chosen = set(_list_chosen_ids(site))
     for number in NEW_IDS:
         entries = (node.query(kind, str(number)) for node in nodes for kind in ("user", "group"))
-        if not any(entry.out for entry in entries) and number not in _list_chosen_ids(site):
+        if number not in chosen and not any(entry.out for entry in entries):
             return Account(number, user, number if gid is None else gid)
     raise invalid_value("user", f"there is no free ID for the user {user}", "Create it yourself.")
 
