@@ -91,8 +91,8 @@ class Backing:
         """Return the block devices of the copy, or None unless they are attached."""
         if self._device:
             return Disks(self._device, "internal")
-        data = _find_loop_device(self._data)
-        metadata = _find_loop_device(self._metadata)
+        data = find_loop_device(self._data)
+        metadata = find_loop_device(self._metadata)
         return Disks(data, metadata) if data and metadata else None
 
     def capacity_bytes(self) -> int:
@@ -254,11 +254,11 @@ class Backing:
 def detach_files(name: str) -> None:
     """Release the loop devices of the volume *name*."""
     for file in ("data.img", "meta.img"):
-        if device := _find_loop_device(f"{storage_directory(name)}/{file}"):
+        if device := find_loop_device(f"{storage_directory(name)}/{file}"):
             run("losetup", "--detach", device)
 
 
-def _find_loop_device(path: str) -> str:
+def find_loop_device(path: str) -> str:
     path = os.path.realpath(path)
     for attribute in glob.glob("/sys/block/loop*/loop/backing_file"):
         with contextlib.suppress(OSError):  # someone else's device has just been detached
@@ -268,7 +268,7 @@ def _find_loop_device(path: str) -> str:
 
 
 def _attach_file(path: str) -> str:
-    if device := _find_loop_device(path):
+    if device := find_loop_device(path):
         return device
 
     device = run("losetup", "--find", "--show", path).strip()

@@ -19,6 +19,7 @@ from . import encryption
 from .backing import Backing, detach_files
 from .cluster import VolumeCluster
 from .flushing import COUNTER
+from .mapping import VolumeMapping
 from .mirror import LinkOptions, Mirror, MirrorConnection
 
 UNPROVEN: Final = "unproven"
@@ -72,9 +73,14 @@ class VolumeInstance:
         self.mirror = Mirror(settings.name)
         self.state = RunState(settings.name)
         self.root = mount_root(settings.name)
-        self.device = f"/dev/drbd{settings.minor}"
+        self.mapping = VolumeMapping(settings.name, f"/dev/drbd{settings.minor}")
         self.link_faults: list[str] = []
         """What has kept the last call of `keep_connected` from encrypting the connection."""
+
+    @property
+    def device(self) -> str:
+        """The block device with the file system."""
+        return self.mapping.device
 
     def look(self) -> NodeView:
         """Return what this node knows now."""

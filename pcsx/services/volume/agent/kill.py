@@ -16,6 +16,7 @@ from pcsx.services.ocf.kill import KILL_S, POLL_S
 
 from . import mounts
 from .instance import UNPROVEN, RunState
+from .mapping import VolumeMapping
 from .mirror import Mirror
 from .promotion import PROMOTED
 
@@ -43,7 +44,7 @@ def kill_volume(name: str) -> None:
 
     # A suspended write that has reached this disk *succeeds* when DRBD resumes, even after the
     # detach. The peer does not have it, so nobody may be left to acknowledge it to a client.
-    mounts.end_users(mirror.device(), signal.SIGKILL)
+    mounts.end_users(VolumeMapping(name, mirror.device()).device, signal.SIGKILL)
 
     # A forced detach abandons the disk's requests, and a late read would overwrite memory.
     _await_disk(lambda: not mirror.has_disk_requests())

@@ -37,6 +37,7 @@ def tend(instance: VolumeInstance) -> list[str]:
     faults += attempt(lambda: _keep_record(instance, view))
     faults += attempt(lambda: instance.save_record(view))
     faults += attempt(instance.backing.reserve_space)
+    faults += attempt(instance.mapping.tend)
     faults += attempt(lambda: _grow(instance, view))
     faults += attempt(lambda: repair.conclude(instance, view))
     faults += attempt(lambda: verifying.tend(instance))
@@ -108,6 +109,7 @@ def _grow(instance: VolumeInstance, view: NodeView) -> None:
 
     # The new part of two devices can differ, and the next verification would report that.
     instance.mirror.grow(is_zeroed=not instance.settings.device)
+    instance.mapping.tend()
     mounts.grow_file_system(instance.device)
     instance.state.set(_GROWN_TO, str(capacity))
 

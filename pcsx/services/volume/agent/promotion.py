@@ -20,6 +20,7 @@ from .directories import bind, move_in, seal
 from .flushing import FLUSH_ERROR
 from .health import explain_obstacle
 from .instance import RunState, VolumeInstance
+from .mapping import VolumeMapping
 from .mirror import Mirror
 from .verifying import forget_pass
 
@@ -59,6 +60,7 @@ def promote(instance: VolumeInstance) -> None:
     if record is None:
         raise ActionFailed("this node's copy has become stale during the promotion")
 
+    instance.mapping.create()
     mounts.mount(instance.device, instance.root)
     for directory in instance.settings.directories:
         if directory not in record.directories:
@@ -144,23 +146,24 @@ def demote(name: str) -> None:
     """Unmount the volume *name*, and let DRBD accept writes from the peer."""
     mirror = Mirror(name)
     if mirror.observe().is_primary:
-        device = mirror.device()
-        mounts.unmount_all(device)
-        _release(mirror, device)
+        mapping = VolumeMapping(name, mirror.device())
+        mounts.unmount_all(mapping.device)
+        _release(mirror, mapping)
     RunState(name).set(PROMOTED, "")
 
 
-def _release(mirror: Mirror, device: str) -> None:
+def _release(mirror: Mirror, mapping: VolumeMapping) -> None:
     """Demote DRBD, which refuses that while anything has its device open."""
     deadline = time.monotonic() + _RELEASE_S
     while True:
         try:
+            mapping.remove()
             mirror.demote()
-        except ActionFailed:
+        except (ActionFailed, OSError):
             if time.monotonic() > deadline:
                 raise
-            mounts.end_users(device, signal.SIGKILL)
-            mounts.unmount_in_other_namespaces(device)
+            mounts.end_users(mapping.device, signal.SIGKILL)
+            mounts.unmount_in_other_namespaces(mapping.device)
             time.sleep(_POLL_S)
         else:
             return
