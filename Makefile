@@ -96,6 +96,7 @@ test-live: compiled
 	./.ci/install-live
 	$(if $(IN_GATE),,./.ci/install $(EMULATOR) rpm rpmlint)
 	$(if $(IN_GATE),,./.ci/install etcd-server mariadb-backup mariadb-server patroni python3-etcd)
+	$(if $(IN_GATE),,./.ci/install openssh-server rclone restic)
 	$(if $(IN_GATE),,./.ci/install dnsmasq lighttpd memcached mosquitto nats-server pgbouncer \
 		prometheus radicale squid tftpd-hpa tinyproxy unbound varnish)
 	$(PYTEST) -n $(LABS) --dist loadfile -m "$(LIVE)" \
@@ -104,7 +105,7 @@ test-live: compiled
 test-machines: compiled
 	./.ci/install-live
 	./.ci/install user-mode-linux mmdebstrap debian-archive-keyring dlm-controld gfs2-utils ocfs2-tools ansible-core
-	$(if $(IN_GATE),,./.ci/install $(EMULATOR) binutils e2fsprogs gcc libc6-dev rpm)
+	$(if $(IN_GATE),,./.ci/install $(EMULATOR) binutils e2fsprogs gcc libc6-dev rclone restic rpm)
 	$(PYTEST) -n $(LABS) --dist loadfile -m "$(LIVE)" --ignore=$(EMULATED_CLUSTER) tests/machines
 	$(if $(IN_GATE),,$(PYTEST) -m live $(EMULATED_CLUSTER))
 

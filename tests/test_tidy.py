@@ -513,7 +513,7 @@ def test_only_a_service_names_its_agents():
     """Add a trait to `ServiceAgent` instead. A sentence for users may name any agent."""
     agents = [agent for name in SERVICES.keys() - {"stock"} for agent in SERVICES[name].agents]
     # These types are also words for other things.
-    words = {"app", "job", "vm", "volume"}
+    words = {"app", "backup", "job", "vm", "volume"}
     names = {agent.name for agent in agents} | ({agent.type for agent in agents} - words)
     keys = {agent.key for agent in agents}
     pattern = "|".join(re.escape(agent.type) for agent in agents)

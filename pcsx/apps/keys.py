@@ -56,6 +56,7 @@ _TYPE_NAMES: Final[Mapping[object, str]] = {
     int | str: "a whole number or a string",
     _LIST: "a string or a list of strings",
     Table: 'a table of strings, such as { NAME = "value" }',
+    Table | str: "a table of strings, or a word",
 }
 
 
@@ -147,9 +148,13 @@ class SpecKey(NamedTuple):
     def is_resolved(self) -> bool:
         return not self.text
 
+    @property
+    def takes_table(self) -> bool:
+        return self.type in (Table, Table | str)
+
     def parse(self, text: str) -> Value:
         """Return the value that a file would have for the command line's *text*."""
-        if self.type is Table:
+        if self.type is Table or (self.takes_table and "=" in text):
             try:
                 return Table(parse_assignments(text))
             except ValueError as error:
@@ -164,7 +169,7 @@ class SpecKey(NamedTuple):
         """Return *value* as its field's type, or raise `Refused`."""
         # A number, as in `WORKERS = 4`, has only one spelling as a text.
         is_table = isinstance(value, Table) and {*map(type, value.values())} <= {str, int}
-        if isinstance(value, Table) and is_table and self.type is Table:
+        if isinstance(value, Table) and is_table and self.takes_table:
             return Table({name: str(entry) for name, entry in value.items()})
 
         if isinstance(value, str) and self.type not in (int, Table):

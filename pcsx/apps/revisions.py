@@ -8,6 +8,7 @@ secret, and lets only those write it who may change all that the resource runs
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Final, NamedTuple, NotRequired, TypedDict
@@ -109,6 +110,12 @@ def read_history(configured: ResourceIndex, id: str) -> ServiceHistory | None:
         for entry in stored["revisions"]
     ]
     return ServiceHistory(stored["recipe"], stored["id"], revisions) if revisions else None
+
+
+def read_newest_number(text: str) -> int:
+    """Return the number of the last revision in the attribute's *text*, without parsing it all."""
+    numbers = re.findall(r'\{"number":([0-9]{1,18}),"time":', text)
+    return int(numbers[-1]) if numbers else 0
 
 
 def describe_discarding(id: str) -> str:

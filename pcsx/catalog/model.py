@@ -114,6 +114,8 @@ class ServiceAgent(NamedTuple):
     """Whether it mounts a mirror over any directories, which is as good as running code."""
     is_scheduled: bool = False
     """Whether it is a job, whose runs are recorded in the log."""
+    is_backup: bool = False
+    """Whether it is the job that backs up the service in its parameter `app`."""
     runs_containers: bool = False
     """Whether it runs containers, whose logs its `agent/inspection.py` reads."""
     updated_parameter: str = ""

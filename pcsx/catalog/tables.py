@@ -13,6 +13,7 @@ _FOLDERS: Final = (
     "app",
     "job",
     "deployment",
+    "backup",
     "compose",
     "virtual_ip",
     "web",
@@ -126,6 +127,7 @@ CREDENTIALS_DEVICES: Final = {
 DEPLOYMENT_AGENTS: Final = _select(lambda agent: agent.installs_code)
 COMMAND_AGENTS: Final = _select(lambda agent: agent.runs_command)
 SCHEDULED_AGENTS: Final = _select(lambda agent: agent.is_scheduled)
+BACKUP_AGENTS: Final = _select(lambda agent: agent.is_backup)
 CONTAINER_AGENTS: Final = {
     agent.key: folder for agent, folder in _FOLDER_OF.items() if agent.runs_containers
 }

@@ -46,6 +46,19 @@ class ServiceStop(TypedDict):
     """When the run is ended; 0 once it has started the service again."""
 
 
+class BackupRecord(TypedDict):
+    """What a backup job has achieved at its `destination`. A time is 0 for never."""
+
+    destination: str
+    completed_s: int
+    """The moment that the newest complete backup shows."""
+    tested_s: int
+    """The same for the newest one that has been restored and checked."""
+    overdue_s: int
+    """When the second run after that backup is due."""
+    is_test_requested: bool
+
+
 class JobRecord(TypedDict):
     """What has become of each time at which a job was due."""
 
@@ -65,6 +78,7 @@ class JobRecord(TypedDict):
     unit: NotRequired[str]
     """The systemd service of the last run, by which a command knows that it is a part of it."""
     service_stop: NotRequired[ServiceStop]
+    backup: NotRequired[BackupRecord]
 
 
 class StoredJobRecord(TypedDict):
@@ -72,6 +86,12 @@ class StoredJobRecord(TypedDict):
 
     revision: int
     record: JobRecord | None
+
+
+def new_backup_record(destination: str) -> BackupRecord:
+    return BackupRecord(
+        destination=destination, completed_s=0, tested_s=0, overdue_s=0, is_test_requested=False
+    )
 
 
 def last_started_run(record: JobRecord) -> JobRun | None:

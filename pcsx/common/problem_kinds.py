@@ -17,6 +17,7 @@ ProblemCode = Literal[
     "orphan", "blocked", "multiple-active", "not-running", "unpromoted", "health",
     "failed-operation", "check-failing", "check-never-passed", "checks-not-running",
     "alert-failing", "readiness", "ticket-lost", "held", "no-status", "job-run", "deploy",
+    "backup",
 ]  # fmt: skip
 
 NO_DEVICE_HINT: Final = (
@@ -287,6 +288,12 @@ DEPLOY_ROLLED_BACK = _kind("deploy-rolled-back", "deploy", "warning",
     "pcsx logs {resource}\n"
     "pcsx resource meta {resource} pcsx-rolled-back=   ends this warning, as the next deploy does",
     "A new revision has failed, and the cluster has returned to the one before.", alerts=True)
+BACKUP_MISSING = _kind("backup-missing", "backup", "warning",
+    "pcsx app set {resource} backup.to=REPOSITORY   adds daily backups\n"
+    "pcsx app set {resource} backup=none            accepts that it has none",
+    "A volume is mirrored, but a mirror does not bring back deleted or damaged data.", alerts=True)
+BACKUP_OVERDUE = _kind("backup-overdue", "backup", "warning", "pcsx backup now {resource}",
+    "An application has no complete backup, or two more have been due since its last.", alerts=True)
 JOB_FAILED = _kind("job-failed", "job-run", "warning", "pcsx logs {resource}",
     "A run of a job has failed. This is reported until a later one succeeds.", alerts=True)
 JOB_CUT_SHORT = _kind("job-cut-short", "job-run", "warning", JOB_ADVICE,

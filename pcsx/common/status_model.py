@@ -336,6 +336,19 @@ class JobStatus(TypedDict):
     """The failed, interrupted and missed runs that are reported as problems."""
 
 
+class BackupStatus(TypedDict):
+    """The backups that the job `resource` takes. Without one, a volume has none."""
+
+    resource: str
+    destination: str
+    completed_s: int
+    """The moment that the newest complete backup shows; 0 if there is none."""
+    tested_s: int
+    """The same for the newest one that has been restored and checked."""
+    overdue_s: int
+    """From this time on, the lack of a newer one is a problem."""
+
+
 class ServiceDetails(TypedDict):
     """What the user has set up for the top-level resource `id`."""
 
@@ -346,6 +359,11 @@ class ServiceDetails(TypedDict):
     data: list[str]
     """The directories that follow it."""
     jobs: list[JobStatus]
+    backup: NotRequired[BackupStatus]
+    revision: NotRequired[int]
+    """The number of its stored definition."""
+    volume: NotRequired[str]
+    """The resource that mirrors its data."""
 
 
 class StatusCheck(TypedDict):

@@ -13,6 +13,7 @@ from pcsx.common.problems import Problem, new_problem, order_by_cause
 from pcsx.common.status_model import AlertFault, Status, leaves
 from pcsx.status.address_problems import address_problems
 from pcsx.status.agent_health import health_problems
+from pcsx.status.backups import backup_problems
 from pcsx.status.check_status import check_problems
 from pcsx.status.dc_waits import wait_problems
 from pcsx.status.deploy_problems import deploy_problems
@@ -107,6 +108,7 @@ def _find_problems(status: Status) -> Iterator[Problem]:
     yield from replica_problems(leaves(status["resources"]))
     yield from failure_problems(status)
     yield from job_problems(status)
+    yield from backup_problems(status)
 
     yield from check_problems(status["checks"])
     yield from _alert_problems(cluster.get("alert_faults", ()))

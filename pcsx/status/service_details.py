@@ -6,24 +6,30 @@ the service that must run on the same node.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Final
 from urllib.parse import urlsplit
 
-from pcsx.catalog.model import Provides
+from pcsx.apps.revisions import read_newest_number
+from pcsx.catalog.model import AgentKey, Provides
 from pcsx.catalog.tables import (
     ADDRESS_PARAMETERS,
     AGENTS,
+    BACKUP_AGENTS,
     DEFAULT_PORTS,
     SCHEDULED_AGENTS,
+    VOLUME_AGENTS,
     provided_by,
 )
 from pcsx.cib.document import Cib
+from pcsx.cib.properties.options import BACKUP, REVISIONS
 from pcsx.cib.resources.health_checks import ConfiguredCheck
+from pcsx.cib.resources.required_data import DISPENSABLE
 from pcsx.common.job_runs import JobRecord, last_started_run, next_run_s
 from pcsx.common.status_model import JobStatus, ServiceDetails
 from pcsx.pe.model import Primitive, Resource, WorkingSet
 from pcsx.pe.read.parameters import params_of
+from pcsx.status.backups import describe_backup
 from pcsx.text.plain_text import one_line
 
 _PORT_PARAMETERS: Final = {agent.type: agent.port_parameter for agent in AGENTS if agent.port}
@@ -43,7 +49,7 @@ def describe_services(
 
     absorbed = set()
     for follower, leader in _find_colocated(work, cib):
-        if follower not in tops or leader not in tops:
+        if follower not in tops or leader not in tops or _has_agent(tops[follower], BACKUP_AGENTS):
             continue
         for helper, service in ((follower, leader), (leader, follower)):
             if _is_address(tops[helper]) and not _is_address(tops[service]):
@@ -52,6 +58,13 @@ def describe_services(
         if _is_storage(tops[leader]):
             services[follower]["data"] += services[leader]["data"]
             absorbed.add(leader)
+        if _has_agent(tops[leader], VOLUME_AGENTS):
+            services[follower]["volume"] = leader
+
+    _add_backups(work, cib, services, job_records)
+    for id, text in _read_meta(cib, REVISIONS).items():
+        if id in services and (number := read_newest_number(text)):
+            services[id]["revision"] = number
 
     checked_ports: dict[str, list[str]] = {}
     for entry in checks:
@@ -68,8 +81,44 @@ def describe_services(
         details
         for id, details in services.items()
         if id not in absorbed
-        if details["addresses"] or details["ports"] or details["data"] or details["jobs"]
+        if any(map(details.get, ("addresses", "ports", "data", "jobs", "backup")))
     ]
+
+
+def _add_backups(
+    work: WorkingSet,
+    cib: Cib,
+    services: Mapping[str, ServiceDetails],
+    job_records: Mapping[str, JobRecord],
+) -> None:
+    for job in work.resources:
+        if isinstance(job, Primitive) and job.agent in BACKUP_AGENTS and not job.removed:
+            backup = describe_backup(job.id, _read(work, job, "to"), job_records.get(job.id))
+            if service := services.get(_read(work, job, "app")):
+                service["backup"] = backup
+
+    # Several services can share a volume, and one backup or one decision covers them all.
+    accepted = {id for id, value in _read_meta(cib, BACKUP).items() if value == DISPENSABLE}
+    decided = (service for id, service in services.items() if id in accepted or "backup" in service)
+    covered = {None, *(service.get("volume") for service in decided)}
+    for service in services.values():
+        if service.get("volume") not in covered:
+            service["backup"] = describe_backup("", "", None)
+            covered.add(service["volume"])
+
+
+def _read_meta(cib: Cib, name: str) -> dict[str, str]:
+    """Return the meta attribute *name* of each top-level resource that has it."""
+    pairs = cib.tree.iterfind(f"configuration/resources/*/meta_attributes/nvpair[@name='{name}']")
+    return {
+        owner.get("id", ""): pair.get("value", "")
+        for pair in pairs
+        for owner in pair.iterfind("../..")
+    }
+
+
+def _has_agent(top: Resource, agents: Collection[AgentKey]) -> bool:
+    return any(primitive.agent in agents for primitive in top.primitives())
 
 
 def _describe_resource(

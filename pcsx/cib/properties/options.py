@@ -30,6 +30,7 @@ from pcsx.values import (
     stored_duration_ms,
 )
 
+BACKUP: Final = "pcsx-backup"
 PASSED_TRIALS: Final = "pcsx-verified-deploys"
 ROLLED_BACK: Final = "pcsx-rolled-back"
 REVISIONS: Final = "pcsx-secret-revisions"
@@ -524,6 +525,11 @@ META: Final = _table((
     Option(
         ROLLED_BACK, Kind.STRING, "",
         "Why the last deploy of an application was rolled back; remove it to end the warning",
+        own=True,
+    ),
+    Option(
+        BACKUP, Kind.STRING, "",
+        "none, if the data on this service's volume needs no backup",
         own=True,
     ),
     Option(

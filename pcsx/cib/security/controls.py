@@ -50,6 +50,7 @@ HARMLESS_META: Final = frozenset(
         "pcsx-reserve",
         "pcsx-skip-checks",
         "pcsx-data",
+        "pcsx-backup",
         "pcsx-clients-only",
         "pcsx-failed-migration",
         "pcsx-reboot-time",

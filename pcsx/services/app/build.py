@@ -14,12 +14,13 @@ from pcsx.apps.elements import group, monitor, primitive, timeouts
 from pcsx.apps.keys import Texts
 from pcsx.cib.editable import Element
 from pcsx.cib.resources.required_data import DATA, DISPENSABLE, RECIPE_CHECK, REQUIRED
+from pcsx.services.backup.build import BackupSpec
 from pcsx.services.compose.build import StackSpec
 from pcsx.services.job.build import JobSpec
 
 
 @dataclass(frozen=True, kw_only=True)
-class AppSpec(StackSpec, JobSpec):
+class AppSpec(StackSpec, JobSpec, BackupSpec):
     recipe = "app"
 
     marks_data: bool = True
@@ -53,9 +54,10 @@ class AppSpec(StackSpec, JobSpec):
 
         yield from self.build_adoption()
         members = [*self.build_ips(), *self.build_deployment(), server, *self.build_routes()]
-        yield group(self.id, members, meta)
+        yield group(self.id, members, meta | self.backup_meta)
         yield from self.build_placement()
         yield from self.build_volume()
+        yield from self.build_backup()
 
     def read_values(self, configured: ResourceIndex) -> dict[str, str]:
         texts = super().read_values(configured)

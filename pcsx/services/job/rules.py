@@ -28,6 +28,8 @@ ATTENTION_S: Final = 600
 """How long a run that went wrong is reported at least, so that a frequent job still alerts."""
 LATE_S: Final = 60
 """How long the timer may take to begin a run, before the monitor does it."""
+_REASON_MAX: Final = 400
+"""A record must have room for this in each of its runs."""
 _TROUBLES: Final[tuple[RunResult, ...]] = ("failed", "interrupted", "missed")
 
 DueTimes = Callable[[Sequence[str], int, int], list[int]]
@@ -95,6 +97,9 @@ class JobRules(NamedTuple):
         run = find_run(record, id)
         if run is None or run["result"] != "running":
             return record
+
+        if result == "failed":
+            reason = run["reason"] or reason
 
         stop = find_service_stop(record, id)
         if result == "succeeded" and stop is not None and stop["until_s"]:
@@ -219,6 +224,14 @@ class JobRules(NamedTuple):
 def find_run(record: JobRecord, id: str) -> JobRun | None:
     """Return the run *id*, if *record* has it."""
     return next((run for run in record["runs"] if run["id"] == id), None)
+
+
+def with_failure_reason(record: JobRecord, reason: str) -> JobRecord:
+    """Return *record* with the *reason* why the run in progress is about to fail."""
+    run = last_started_run(record)
+    if run is None or run["result"] != "running":
+        return record
+    return _replace_run(record, {**run, "reason": reason[:_REASON_MAX]})
 
 
 def clear_troubles(record: JobRecord, until_s: float) -> JobRecord:

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from datetime import datetime
 from typing import Final, NamedTuple
 
-from pcsx.catalog.tables import ADDRESS_MOVERS, ADDRESS_PARAMETERS
+from pcsx.catalog.tables import ADDRESS_MOVERS, ADDRESS_PARAMETERS, BACKUP_AGENTS
 from pcsx.catalog.volume import AGENT
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import read, tree
@@ -86,6 +86,8 @@ def find_users(cib: Cib, wall: datetime) -> dict[str, list[str]]:
     users: dict[str, list[str]] = {}
     for id, resource in candidates.primitives.items():
         if resource.agent[2] in ADDRESS_PARAMETERS or resource.agent in ADDRESS_MOVERS:
+            continue
+        if resource.agent in BACKUP_AGENTS:  # it reads a snapshot, and can come and go
             continue
         for partner in candidates.colocated(resource)[1:]:
             if partner.agent == AGENT.key:

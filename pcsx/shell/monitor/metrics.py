@@ -21,6 +21,7 @@ from pcsx.common.status_model import (
     FailedDrill,
     FencingCase,
     PassedDrill,
+    ServiceDetails,
     Status,
     StatusCheck,
     StatusCluster,
@@ -97,6 +98,7 @@ def _lines(
     )
     yield from _resource_metrics(list(leaves(value["resources"])))
     yield from _volume_metrics(leaves(value["resources"]))
+    yield from _backup_metrics(value.get("services", []))
 
     failures: dict[tuple[str, str], int] = {}
     for failure in value["failures"]:
@@ -126,6 +128,20 @@ def _lines(
     yield from _alert_metrics(cluster)
     yield from _fencing_metrics(value["nodes"], fencings)
     yield from _failover_metrics(failovers)
+
+
+def _backup_metrics(services: Sequence[ServiceDetails]) -> Iterator[str]:
+    backups = {service["id"]: service["backup"] for service in services if "backup" in service}
+    yield from family(
+        "pcsx_backup_timestamp_seconds",
+        "The time of a service's newest complete backup, or 0 if it has none.",
+        (({"resource": id}, backup["completed_s"]) for id, backup in backups.items()),
+    )
+    yield from family(
+        "pcsx_backup_tested_timestamp_seconds",
+        "The time of a service's newest backup that was restored and checked, or 0.",
+        (({"resource": id}, backup["tested_s"]) for id, backup in backups.items()),
+    )
 
 
 def _readiness_metrics(readiness: Readiness) -> Iterator[str]:

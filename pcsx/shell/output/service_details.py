@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from pcsx.common.status_model import JobStatus, ServiceDetails
+    from pcsx.common.status_model import BackupStatus, JobStatus, ServiceDetails
 
 
 def service_lines(services: Sequence[ServiceDetails]) -> list[str]:
@@ -31,6 +31,17 @@ def _describe_service(service: ServiceDetails) -> Iterator[str]:
         yield ", ".join(texts)
     for job in service["jobs"]:
         yield from _describe_job(job)
+    if "backup" in service:
+        yield _describe_backup(service["backup"])
+
+
+def _describe_backup(backup: BackupStatus) -> str:
+    from pcsx.text.job_texts import format_time
+
+    if not backup["completed_s"]:
+        return "no backup"
+    tested = f"last tested {format_time(backup['tested_s'])}" if backup["tested_s"] else "untested"
+    return f"last backup {format_time(backup['completed_s'])}, {tested}"
 
 
 def _describe_job(job: JobStatus) -> Iterator[str]:

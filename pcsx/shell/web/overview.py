@@ -68,6 +68,8 @@ class _ServiceFacts(NamedTuple):
     """The primitives that are meant to be stopped, although they are not disabled themselves."""
     failed: set[str]
     """The primitives with a failure that has not been cleaned up."""
+    copies: dict[str, list[str]]
+    """The nodes with an up-to-date copy, by the top-level resource that replicates it."""
 
 
 def overview_of(state: Status) -> Overview:
@@ -79,6 +81,7 @@ def overview_of(state: Status) -> Overview:
         details={service["id"]: service for service in state.get("services", ())},
         excused=set(state["not_meant_to_run"]),
         failed={failure["resource"].partition(":")[0] for failure in state.get("failures", ())},
+        copies={resource["id"]: _list_copies(resource) for resource in state["resources"]},
     )
     rows = {resource["id"]: _row(resource, facts, state) for resource in state["resources"]}
 
@@ -225,7 +228,14 @@ def _row(resource: StatusResource, facts: _ServiceFacts, state: Status) -> Resou
         row["health"] = health
     if details:
         row["service"] = details
+    if details and "volume" in details:
+        row["copies"] = facts.copies.get(details["volume"], [])
     return row
+
+
+def _list_copies(resource: StatusResource) -> list[str]:
+    current = (item for item in leaves([resource]) if item.get("replica", {}).get("is_current"))
+    return sorted(node for instance in current for node in instance["nodes"])
 
 
 def _list_disabled(primitives: Sequence[StatusPrimitive]) -> list[str]:

@@ -66,6 +66,8 @@ class ResourceRow(TypedDict):
     health: NotRequired[list[list[str]]]
     """The primitive, node, text and severity of each agent's report."""
     service: NotRequired[ServiceDetails]
+    copies: NotRequired[list[str]]
+    """The nodes with an up-to-date copy of its volume."""
 
 
 class Overview(TypedDict):

@@ -111,6 +111,8 @@ def test_advice_to_enable_fencing_without_a_device_would_be_noticed(typed, monke
 def test_each_kind_whose_advice_changes_something_has_a_case():
     # Only a Pacemaker cluster has these; tests/shell/pacemaker follows their advice.
     tried = {kind for kind, _ in CASES} | {kinds.FENCE_RACE, kinds.SPLIT_BRAIN}
+    # No restic runs here; tests/services/backup and tests/live/test_backups.py follow their advice.
+    tried |= {kinds.BACKUP_MISSING, kinds.BACKUP_OVERDUE}
     untried = {
         kind.name: line
         for kind in set(kinds.KINDS.values()) - tried

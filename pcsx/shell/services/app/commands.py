@@ -113,7 +113,7 @@ def set_values(run: Run, words: list[str]) -> None:
     recipe, service = _require_service(words[0], change.configured)
     for name in texts:
         key, is_entry, _ = name.partition(".")
-        if recipe.spec_type.require_key(key).type is not Table and is_entry:
+        if not recipe.spec_type.require_key(key).takes_table and is_entry:
             raise args.wrong_words(f"{key} is not a table, so it has no entry to set")
 
     present = service.running.values

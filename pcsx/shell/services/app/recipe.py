@@ -17,6 +17,7 @@ from pcsx.services.app.build import AppSpec
 from pcsx.services.app.readiness import UNWATCHED, is_unwatched
 from pcsx.services.virtual_ip.build import NONE
 from pcsx.shell.services.app.survey_data import check_data_choice
+from pcsx.shell.services.backup.survey import resolve_backup
 from pcsx.shell.services.compose.survey import check_launcher, resolve_stack
 from pcsx.shell.services.deployment.inputs import read_inputs
 from pcsx.shell.services.deployment.staging import stage_deployment
@@ -39,7 +40,7 @@ class _AppRecipe(AddressRecipe[AppSpec]):
     def resolve(self, spec: AppSpec, site: Site) -> AppSpec:
         spec = resolve_job(super().resolve(spec, site), site)
         spec.describe_server()  # invalid values are refused before the nodes are searched
-        spec = stage_deployment(spec, site)
+        spec = resolve_backup(stage_deployment(spec, site), site)
 
         extra_bytes = 0
         source = spec.source
@@ -82,6 +83,8 @@ class _AppRecipe(AddressRecipe[AppSpec]):
                 f"pcsx logs {id}."
             )
 
+        if spec.backup_entries:
+            yield f"To take the first backup, run pcsx backup now {id}."
         if spec.via == NONE:  # otherwise it may have no clients at all
             yield from super().advise(spec)
 

@@ -6,7 +6,8 @@ import math
 import time
 from typing import Final
 
-from pcsx.catalog.job import JOB_AGENT
+from pcsx.catalog.model import parse_key
+from pcsx.catalog.tables import SCHEDULED_AGENTS
 from pcsx.change.intent import Intent
 from pcsx.cib.edit import tree
 from pcsx.cib.edit.read import agent_of, agents_everywhere, require_resource
@@ -15,6 +16,7 @@ from pcsx.errors import Failed, TimedOut
 from pcsx.protocol import GetJobRecord, GetStatus, RunAgent
 from pcsx.services.job.rules import clear_troubles, rewind_to
 from pcsx.services.job.swapping import swap_record
+from pcsx.shell.change.temporary import retry
 from pcsx.shell.context import WAIT_S
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
@@ -44,11 +46,11 @@ def _find_job(run: Run, name: str) -> str:
 
     element = tree.resource(tree.configuration(cib.tree), name)
     members = [] if element is None else [item.get("id", "") for item in tree.primitives(element)]
-    jobs = [id for id in members if agent_of(cib, id) == JOB_AGENT]
+    jobs = [id for id in members if agent_of(cib, id) in SCHEDULED_AGENTS]
     if len(jobs) == 1:
         return jobs[0]
 
-    known = [id for id, agent in agents_everywhere(cib) if agent == ":".join(JOB_AGENT)]
+    known = [id for id, agent in agents_everywhere(cib) if parse_key(agent) in SCHEDULED_AGENTS]
     hint = f"The jobs are {', '.join(known)}." if known else "See pcsx recipe app --help."
     raise Failed(f"{name} has several jobs" if jobs else f"{name} is not a job", hint)
 
@@ -84,7 +86,11 @@ def run_now(run: Run, words: list[str]) -> None:
     Example:
         pcsx job run backup --wait
     """
-    name = words[0]
+    perform_run(run, words[0], run.wait_s)
+
+
+def perform_run(run: Run, name: str, wait_s: float | None) -> None:
+    """Begin a run of the job *name*. With *wait_s*, raise `Failed` unless it succeeds by then."""
     job = _find_job(run, name)
     nodes = sorted(nodes_of(run.cib(), job))
     if len(nodes) != 1:
@@ -93,25 +99,29 @@ def run_now(run: Run, words: list[str]) -> None:
         return
 
     earlier = {entry["id"] for entry in _read_runs(run, job)}
-    reply = run.source.call(RunAgent(":".join(JOB_AGENT), "run", job, node=nodes[0]))
+    agent = ":".join(agent_of(run.cib(), job) or ())
+    reply = run.source.call(RunAgent(agent, "run", job, node=nodes[0]))
     if reply["rc"] or reply["status"]:
         raise Failed(f"{name} was not run on {nodes[0]}, because {reply['reason']}")
 
     run.mark_changed()
-    new_run = _await_run(run, job, earlier, until_end=run.wait_s is not None)
+    new_run = _await_run(run, job, earlier, None)
+    if wait_s is not None:
+        new_run = _await_run(run, job, earlier, wait_s)
+
     run.give({"id": job, "run": new_run})
     if new_run["result"] in ("failed", "interrupted"):
         raise Failed(f"the {describe_run(new_run)}", f"To read its output, run: pcsx logs {name}")
     run.done(f"The {describe_run(new_run)}.")
 
 
-def _await_run(run: Run, job: str, earlier: set[str], *, until_end: bool) -> JobRun:
+def _await_run(run: Run, job: str, earlier: set[str], wait_s: float | None) -> JobRun:
     """Return the first run that is not among the *earlier* ones, once it has begun or ended."""
-    limit_s = (run.wait_s or WAIT_S) if until_end else _CLAIM_WAIT_S
+    limit_s = _CLAIM_WAIT_S if wait_s is None else wait_s or WAIT_S
     for _ in poll(limit_s, _POLL_S):
-        started = (entry for entry in _read_runs(run, job) if entry["started_s"])
+        started = (entry for entry in retry(lambda: _read_runs(run, job)) if entry["started_s"])
         new_run = next((entry for entry in started if entry["id"] not in earlier), None)
-        if new_run is not None and not (until_end and new_run["result"] == "running"):
+        if new_run is not None and (wait_s is None or new_run["result"] != "running"):
             return new_run
     raise TimedOut(f"the run of {job}", limit_s, f"To follow it, run: pcsx job history {job}")
 

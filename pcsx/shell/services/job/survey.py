@@ -99,7 +99,7 @@ def _choose_timezone(spec: JobSpec, site: Site) -> str:
     timezones = {}
     for node in site.nodes:
         with suppress(PcsxError):
-            timezones[node.name] = _read_timezone(node)
+            timezones[node.name] = read_timezone(node)
 
     if len(set(timezones.values())) > 1:
         listing = ", ".join(f"{timezone} on {node}" for node, timezone in timezones.items())
@@ -110,7 +110,7 @@ def _choose_timezone(spec: JobSpec, site: Site) -> str:
     return next(iter(timezones.values()), "UTC")
 
 
-def _read_timezone(node: MachineFacts) -> str:
+def read_timezone(node: MachineFacts) -> str:
     match = re.search(r"/zoneinfo/(?:posix/|right/)?(.+)", node.real_path("/etc/localtime"))
     name = match[1] if match else next(iter(node.lines("/etc/timezone")), "UTC")
     return name.removeprefix("Etc/") if name.endswith("UTC") else name

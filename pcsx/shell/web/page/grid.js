@@ -128,7 +128,7 @@ function drawRow(row, plan, nodes, restarted) {
   });
   const note = row.note ? el("small", {class: `note ${row.level}`, role: "gridcell"}, row.note) : null;
   return el("div", {class: `row ${row.level}${row.power ? " power" : ""}`, role: "row", dataset: {id: row.id}}, name, ...cells,
-    row.service ? drawService(row.service) : null, note);
+    row.service ? drawService(row.service, row.copies) : null, note);
 }
 
 // Draw the parts that run in a cell, or would start or stop there, grouped by state.

@@ -1,4 +1,4 @@
-// The line below a service's row: its addresses, ports, data and schedule. Also a job's runs.
+// The line below a service's row: its addresses, ports, data, backup and schedule. Also a job's runs.
 //
 // `ServiceDetails` in `pcsx/common/status_model.py` describes the fields.
 
@@ -6,12 +6,21 @@ import {clock, el, span} from "./dom.js";
 
 const RESULTS = {running: "in progress", interrupted: "cut short"};
 
-export function drawService(service) {
+export function drawService(service, copies) {
   return el("small", {class: "service", role: "gridcell"},
     drawSetting("address", service.addresses),
     drawSetting("port", service.ports.map((port) => port.replace(/\/tcp$/, ""))),
     drawSetting("data", service.data),
+    drawSetting("copies on", copies ?? []),
+    drawSetting("revision", service.revision ? [service.revision] : []),
+    service.backup ? drawBackup(service.backup) : null,
     service.jobs.flatMap(drawJob));
+}
+
+function drawBackup({completed_s, tested_s}) {
+  if (!completed_s) return el("span", {class: "warning"}, "no backup");
+  const tested = tested_s ? `last tested ${timeOf(tested_s)}` : "untested";
+  return drawSetting("last backup", [timeOf(completed_s), tested]);
 }
 
 function drawJob(job) {

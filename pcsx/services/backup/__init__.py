@@ -1,0 +1,1 @@
+"""Backups of an application, which restic stores."""

@@ -1,0 +1,72 @@
+"""The part of a backup from which an application is defined again, without its old cluster."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import Final, TypedDict
+
+from pcsx.apps.configured import ResourceIndex
+from pcsx.apps.stored import StoredService, find_service
+from pcsx.errors import Failed
+from pcsx.services.app.build import AppSpec
+from pcsx.services.deployment.config import Deployment
+
+FORMAT: Final = 1
+STAGING_ROOT: Final = "/run/pcsx-backups"
+"""All but the volume is below it, in a backup too. It is in memory, because of the secrets.
+
+Larger files are behind links to their directories. As absolute paths beside the volume's relative
+ones, restic would rename a common top directory to `var-1`.
+"""
+
+
+class ReleaseFile(TypedDict):
+    path: str
+    """Where it is in the backup."""
+    size: int
+
+
+class SavedDefinition(TypedDict):
+    format: int
+    configuration: str
+    """That of the whole cluster, as XML."""
+    objects: dict[str, str]
+    """The stored files and secrets in Base64, by digest."""
+    releases: dict[str, ReleaseFile]
+    """The objects that are too large for that."""
+
+
+def definition_path(app: str) -> str:
+    return f"{STAGING_ROOT}/{app}/definition.json"
+
+
+def dump_path(app: str) -> str:
+    """Return where a backup has the output of `prepare`."""
+    return f"{STAGING_ROOT}/{app}/work/dump"
+
+
+def require_application(configured: ResourceIndex, app: str) -> tuple[StoredService, AppSpec]:
+    service = find_service(AppSpec, app, configured)
+    if service is None or not isinstance(service.spec, AppSpec):
+        raise Failed(f"there is no application {app}")
+    return service, service.spec
+
+
+def list_jobs(configured: ResourceIndex, app: str) -> list[StoredService]:
+    """Return the jobs that run with *app*, unless they have a backup or data of their own."""
+    jobs = []
+    for resource in configured.list_resources():
+        if configured.has(f"{resource.id}-with-service"):
+            with suppress(Failed):  # another service's damage must not prevent this backup
+                service, spec = require_application(configured, resource.id)
+                if spec.with_ == app and not (spec.backup_entries or spec.directories):
+                    jobs.append(service)
+    return jobs
+
+
+def list_digests(service: StoredService) -> list[str]:
+    """Return the stored files that the present revision of *service* needs."""
+    spec = service.spec
+    if not (isinstance(spec, AppSpec) and spec.has_deployment):
+        return []
+    return Deployment.parse(spec.deployment_params).digests

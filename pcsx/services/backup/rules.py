@@ -1,0 +1,92 @@
+"""Decide which backup a restore takes, and which ones retention removes.
+
+A backup is a restic snapshot. All that is known about it is in its tags, so a new cluster needs
+nothing but the repository.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Sequence
+from typing import Final, NamedTuple
+
+from pcsx.errors import Failed
+
+OWN_TAG: Final = "pcsx"
+COMPLETE: Final = "complete"
+"""It is added afterwards, because restic also saves a snapshot whose files it could not read."""
+EMPTY: Final = "empty"
+TESTED: Final = "tested"
+
+
+class Backup(NamedTuple):
+    """restic gives it a new *id* with each new tag, but its *first_id* stays."""
+
+    id: str
+    first_id: str
+    time_s: int
+    tags: tuple[str, ...]
+
+    def read_tag(self, name: str) -> str:
+        values = (tag.partition("=")[2] for tag in self.tags if tag.startswith(f"{name}="))
+        return next(values, "")
+
+    @property
+    def short_id(self) -> str:
+        return self.id[:8]
+
+    @property
+    def app(self) -> str:
+        return self.read_tag("app")
+
+    @property
+    def cluster(self) -> str:
+        return self.read_tag("cluster")
+
+    @property
+    def size_bytes(self) -> int:
+        """The space that its files need."""
+        text = self.read_tag("bytes")
+        return int(text) if text.isdecimal() else 0
+
+
+def list_complete(backups: Iterable[Backup], app: str) -> list[Backup]:
+    """Return those of *app* that can be restored, oldest first."""
+    complete = (backup for backup in backups if backup.app == app and COMPLETE in backup.tags)
+    return sorted(complete, key=lambda backup: backup.time_s)
+
+
+def choose_backup(complete: Sequence[Backup], cluster: str, until_s: float) -> Backup | None:
+    """Return the newest backup up to *until_s*. Raise `Failed` if the user must choose."""
+    earlier = [backup for backup in complete if backup.time_s <= until_s]
+
+    # Another cluster may have an application of the same name, with other data.
+    if own := [backup for backup in earlier if backup.cluster == cluster]:
+        return own[-1]
+    if not earlier:
+        return None
+
+    # A cluster that has replaced another begins after that one's last backup.
+    newest = earlier[-1]
+    began_s = min(backup.time_s for backup in complete if backup.cluster == newest.cluster)
+    if any(backup.cluster != newest.cluster and backup.time_s >= began_s for backup in earlier):
+        text = f"several clusters have backed up {newest.app} to this repository at the same time"
+        raise Failed(text, "Choose a backup from pcsx backup list, and add --at=ID.")
+    return newest
+
+
+def choose_expired(
+    backups: Iterable[Backup], app: str, cluster: str, unwanted_ids: Collection[str]
+) -> list[Backup]:
+    """Return the backups to remove, if the user's policy does not want *unwanted_ids*."""
+    own = [backup for backup in backups if (backup.app, backup.cluster) == (app, cluster)]
+    complete = list_complete(own, app)
+    if not complete:
+        return []
+
+    # Whatever has damaged the data must not outlast the last backup that is known to work.
+    spared = [backup for backup in complete if TESTED in backup.tags][-1:] + complete[-1:]
+    if EMPTY in complete[-1].tags:
+        spared += (backup for backup in complete if EMPTY not in backup.tags)
+
+    expired = (backup for backup in own if backup.id in unwanted_ids or backup not in complete)
+    return [backup for backup in expired if backup not in spared]

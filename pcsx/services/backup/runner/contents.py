@@ -1,0 +1,124 @@
+"""Gather what goes into one backup: a revision, and the data at a moment when it fitted that."""
+
+from __future__ import annotations
+
+import base64
+import json
+import os
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from pcsx.apps.configured import ResourceIndex
+from pcsx.apps.stored import StoredService
+from pcsx.catalog.deployment import MIGRATION_PREFIX
+from pcsx.cib.document import Cib
+from pcsx.cib.editable import unseal
+from pcsx.cib.properties.attributes import property_of
+from pcsx.client import Client
+from pcsx.errors import Failed
+from pcsx.files.peers import FilePeers
+from pcsx.files.store import SMALL_BYTES_MAX, FileStore
+from pcsx.files.transfer import fetch
+from pcsx.protocol import GetCib
+from pcsx.services.app.build import AppSpec
+from pcsx.services.backup import definition
+from pcsx.services.backup.config import list_backup_secrets
+from pcsx.services.backup.definition import ReleaseFile, SavedDefinition
+from pcsx.services.deployment.config import MigrationRecord
+from pcsx.services.volume.agent.mapping import VolumeMapping
+
+_SETTLE_S: Final = 600
+_POLL_S: Final = 2
+
+
+class ApplicationState(NamedTuple):
+    """An application as the newest configuration *cib* defines it."""
+
+    cib: Cib
+    configured: ResourceIndex
+    service: StoredService
+    spec: AppSpec
+
+    @classmethod
+    def read(cls, app: str) -> ApplicationState:
+        cib = read_configuration()
+        configured = ResourceIndex(unseal(cib))
+        return cls(cib, configured, *definition.require_application(configured, app))
+
+    def explain_unsettled(self) -> str:
+        """Return why the data may not be what the revision expects; "" if it is."""
+        spec = self.spec
+        record = MigrationRecord.parse(property_of(self.cib, MIGRATION_PREFIX + spec.id) or "")
+        if spec.migration > record.number or record.is_unfinished(spec.migration):
+            return "its migration has not succeeded"
+        return ""
+
+
+def read_configuration() -> Cib:
+    with Client() as client:
+        return Cib.from_bytes(client.call(GetCib(bare=True, fresh=True))["cib"].encode())
+
+
+@contextmanager
+def settled_moment(app: str) -> Iterator[tuple[ApplicationState, str]]:
+    """Yield the application, and the directory with its volume's snapshot, or else `/`.
+
+    Data from the middle of a deploy would be restored with a program that cannot read it.
+    """
+    deadline_s = time.monotonic() + _SETTLE_S
+    while True:
+        state = ApplicationState.read(app)
+        if not (reason := state.explain_unsettled()):
+            with _snapshot(state.spec) as root:
+                if ApplicationState.read(app).service.running == state.service.running:
+                    yield state, root
+                    return
+            reason = "it keeps changing"
+
+        if time.monotonic() > deadline_s:
+            raise Failed(f"{app} cannot be backed up, because {reason}")
+        time.sleep(_POLL_S)
+
+
+@contextmanager
+def _snapshot(spec: AppSpec) -> Iterator[str]:
+    if not spec.directories:
+        yield "/"
+        return
+
+    volume = spec.present_volume
+    with VolumeMapping(volume["name"], f"/dev/drbd{volume['minor']}").snapshot() as root:
+        yield root
+
+
+def write_definition(state: ApplicationState, store: FileStore) -> list[str]:
+    """Write all but the data to files, and return the paths to back up."""
+    app = state.spec.id
+    services = (state.service, *definition.list_jobs(state.configured, app))
+    digests = {digest for service in services for digest in definition.list_digests(service)}
+    digests.update(list_backup_secrets(state.cib, app).values())
+
+    configuration = state.cib.to_bytes().decode()
+    saved = SavedDefinition(
+        format=definition.FORMAT, configuration=configuration, objects={}, releases={}
+    )
+    peers = FilePeers()
+    for digest in sorted(digests):
+        fetch(store, peers, digest)
+        store.verify(digest)
+
+        with store.open(digest) as file:
+            if (size := file.seek(0, os.SEEK_END)) > SMALL_BYTES_MAX:
+                saved["releases"][digest] = ReleaseFile(path=file.name, size=size)
+            else:
+                saved["objects"][digest] = base64.b64encode(store.read(digest)).decode()
+
+    path = Path(definition.definition_path(app))
+    path.parent.parent.mkdir(mode=0o700, exist_ok=True)
+    path.parent.mkdir(mode=0o700, exist_ok=True)
+    path.write_text(json.dumps(saved))
+    path.with_name("configuration.xml").write_text(configuration)  # for use without pcsx
+    return [str(path.parent), *(release["path"] for release in saved["releases"].values())]

@@ -1,0 +1,252 @@
+"""Call restic, from release 0.14 on. Its exit status says little, so no decision rests on one.
+
+restic takes a lock for stale if it is 30 minutes old, or if its process is gone on the same host.
+An application's backups therefore run under one host name on all nodes, and the lock of a node
+that has lost its power is removed at once.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import json
+import os
+import re
+import subprocess
+import sys
+import time
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from datetime import datetime
+from typing import Final, NotRequired, TypedDict
+
+from pcsx.errors import Failed
+from pcsx.services.backup.config import PASSWORD, SECRET_PREFIX
+from pcsx.services.backup.definition import FORMAT, STAGING_ROOT, SavedDefinition, definition_path
+from pcsx.services.backup.rules import OWN_TAG, Backup
+from pcsx.system.programs import ProgramResult, run_program
+from pcsx.text.redact import masked
+from pcsx.text.typed_json import decode
+
+_CACHE: Final = "/var/cache/pcsx-restic"
+_MAY_BE_LOCKED: Final = (1, 11)
+"""The exit statuses for a lock, before and since restic 0.17.1."""
+_LOCK_WAIT_S: Final = 35 * 60
+_LOCK_POLL_S: Final = 5
+_REASON_MAX: Final = 300
+_BLOCK_BYTES: Final = 4096
+_AS_HOST: Final = (
+    "import os, socket, sys; socket.sethostname(sys.argv[1]); os.nice(10); "
+    "os.execvp(sys.argv[2], sys.argv[2:])"
+)
+
+
+class _Snapshot(TypedDict):
+    id: str
+    time: str
+    tags: list[str]
+    original: NotRequired[str]
+
+
+class _Summary(TypedDict):
+    snapshot_id: str
+    total_files_processed: int
+    total_bytes_processed: int
+
+
+class _Removed(TypedDict):
+    id: str
+
+
+class _Policy(TypedDict):
+    remove: list[_Removed] | None
+
+
+def name_host(app: str, cluster: str) -> str:
+    return f"pcsx-{cluster[:12]}-{app}"[:64]
+
+
+class Repository:
+    """The repository at *location*. Its methods raise `Failed`.
+
+    Only the node with the application's backup job may give its *host*, from `name_host`.
+    """
+
+    def __init__(self, location: str, secrets: Mapping[str, str], host: str = "") -> None:
+        self.location = location
+        self.secrets = secrets
+        self._host = host
+
+    @property
+    def _environment(self) -> dict[str, str]:
+        # These would take precedence.
+        ignored = ("RESTIC_PASSWORD_FILE", "RESTIC_PASSWORD_COMMAND", "RESTIC_REPOSITORY_FILE")
+        variables = {name: os.environ[name] for name in os.environ.keys() - ignored}
+        if os.geteuid() == 0:
+            variables.setdefault("RESTIC_CACHE_DIR", _CACHE)
+
+        for name, value in self.secrets.items():
+            variable = "RESTIC_PASSWORD" if name == PASSWORD else name.removeprefix(SECRET_PREFIX)
+            variables[variable] = value
+        return variables | {"RESTIC_REPOSITORY": self.location}
+
+    def _build_call(self, *argv: str) -> list[str]:
+        if not self._host:
+            return [*argv]
+        python = (sys.executable, "-I", "-S", "-c", _AS_HOST)
+        return ["unshare", "--uts", *python, self._host, *argv]
+
+    def _try(self, *words: str, cwd: str = "/", prefix: Sequence[str] = ()) -> ProgramResult:
+        argv = self._build_call(*prefix, "restic", *words)
+        try:
+            return run_program(argv, env=self._environment, cwd=cwd)
+        except FileNotFoundError as error:
+            raise Failed(f"{error.filename} was not found", "Install restic.") from None
+
+    def _run(self, *words: str) -> str:
+        return _require_success(words[0], self._try(*words))
+
+    def _run_locking(self, *words: str, cwd: str = "/") -> str:
+        """Run a command that needs a lock, once any other has been released or has gone stale."""
+        deadline_s = time.monotonic() + _LOCK_WAIT_S
+        pause_s = 0
+        while True:
+            result = self._try(*words, cwd=cwd)
+            if result.returncode not in _MAY_BE_LOCKED or time.monotonic() > deadline_s:
+                break
+
+            # The lock may have been released just now, so there is always a second attempt.
+            if pause_s and not self._try("list", "locks", "--no-lock").stdout.strip():
+                break
+            time.sleep(pause_s)
+            pause_s = _LOCK_POLL_S
+            self.remove_stale_locks()
+        return _require_success(words[0], result)
+
+    @contextmanager
+    def _holding_host(self, operation: int) -> Iterator[None]:
+        os.makedirs(STAGING_ROOT, mode=0o700, exist_ok=True)
+        with open(f"{STAGING_ROOT}/{self._host}.lock", "w") as lock:
+            fcntl.flock(lock, operation)
+            yield
+
+    def remove_stale_locks(self) -> None:
+        # restic looks for a lock's process by sending it SIGHUP. After a reboot or on another node,
+        # that could be the service. In a new PID namespace, all locks of this host look stale, so
+        # a restore that is running must be spared otherwise.
+        if self._host:
+            with suppress(BlockingIOError), self._holding_host(fcntl.LOCK_EX | fcntl.LOCK_NB):
+                self._try("unlock", prefix=("unshare", "--pid", "--fork", "--kill-child"))
+
+    # Reading
+
+    def list_backups(self) -> list[Backup]:
+        """Return all that pcsx has begun, whether complete or not."""
+        output = self._run("snapshots", "--no-lock", "--json", f"--tag={OWN_TAG}")
+        return [
+            Backup(
+                id=snapshot["id"],
+                first_id=snapshot.get("original", snapshot["id"]),
+                time_s=int(datetime.fromisoformat(snapshot["time"]).timestamp()),
+                tags=tuple(snapshot["tags"]),
+            )
+            for snapshot in decode(list[_Snapshot], json.loads(output) or [])
+        ]
+
+    def read_definition(self, backup: Backup) -> SavedDefinition:
+        text = self._run("dump", "--no-lock", backup.id, definition_path(backup.app))
+        try:
+            parsed = json.loads(text)
+            if parsed["format"] > FORMAT:
+                raise Failed("a newer pcsx has taken this backup", "Upgrade pcsx.")
+            return decode(SavedDefinition, parsed)
+        except (ValueError, KeyError, TypeError):
+            raise Failed(f"the definition in the backup {backup.short_id} is damaged") from None
+
+    def read_file(self, backup: Backup, path: str) -> Iterator[bytes]:
+        argv = ["restic", "dump", "--no-lock", backup.id, path]
+        with subprocess.Popen(argv, env=self._environment, stdout=subprocess.PIPE) as process:
+            assert process.stdout is not None
+            while chunk := process.stdout.read(1 << 20):
+                yield chunk
+        if process.returncode:
+            raise Failed(f"restic cannot read {path} from the backup {backup.short_id}")
+
+    def restore(
+        self,
+        id: str,
+        paths: Iterable[str],
+        target: str,
+        keep_alive: Callable[[], None] = lambda: None,
+    ) -> None:
+        """Restore *paths* below the directory *target*. An error of *keep_alive* ends that."""
+        includes = ["--include=" + re.sub(r"[*?[\\]", r"\\\g<0>", path) for path in paths]
+        words = ["restore", id, "--target=.", *includes]
+
+        # The lock keeps retention from removing this backup. But neither a stale lock nor a
+        # read-only repository may prevent a restore, and restic verifies what it reads.
+        if self._host:
+            with self._holding_host(fcntl.LOCK_SH):
+                result = self._watch(words, target, keep_alive)
+        else:
+            result = self._watch(words, target, keep_alive)
+        if result.returncode in _MAY_BE_LOCKED and not os.listdir(target):
+            result = self._watch([*words, "--no-lock"], target, keep_alive)
+        _require_success("restore", result)
+
+    def _watch(self, words: list[str], cwd: str, keep_alive: Callable[[], None]) -> ProgramResult:
+        # In that directory, it is ended with the other users of a volume that moves.
+        argv = self._build_call("restic", *words)
+        with subprocess.Popen(
+            argv,
+            env=self._environment,
+            cwd=cwd,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.DEVNULL,
+            stderr=subprocess.PIPE,
+            errors="replace",
+        ) as process:
+            try:
+                while True:
+                    with suppress(subprocess.TimeoutExpired):
+                        errors = process.communicate(timeout=2)[1]
+                        return ProgramResult(argv, process.returncode, "", errors)
+                    keep_alive()
+            finally:
+                process.terminate()
+
+    # Writing
+
+    def create(self) -> None:
+        """restic refuses this if the repository exists, whatever the password is."""
+        self._run("init")
+
+    def back_up(self, cwd: str, words: Sequence[str]) -> tuple[str, int]:
+        """Return the id of a snapshot that has all files, and the space that those need."""
+        output = self._run_locking("backup", "--json", "--quiet", *words, cwd=cwd)
+        summary = decode(_Summary, json.loads(output.splitlines()[-1]))
+        overhead_bytes = _BLOCK_BYTES * summary["total_files_processed"]
+        return summary["snapshot_id"], summary["total_bytes_processed"] + overhead_bytes
+
+    def add_tags(self, id: str, tags: Iterable[str]) -> None:
+        self._run_locking("tag", f"--add={','.join(tags)}", id)
+
+    def check(self) -> None:
+        self._run_locking("check", "--quiet")
+
+    def list_unwanted(self, tags: Iterable[str], keep_options: Iterable[str]) -> set[str]:
+        """Return the snapshots with all these *tags* that a retention policy would remove."""
+        selection = (f"--tag={','.join(tags)}", "--group-by=host")
+        output = self._run_locking("forget", "--dry-run", "--json", *selection, *keep_options)
+        groups = decode(list[_Policy], json.loads(output or "[]") or [])
+        return {snapshot["id"] for group in groups for snapshot in group["remove"] or ()}
+
+    def remove(self, ids: Iterable[str]) -> None:
+        self._run_locking("forget", "--prune", "--quiet", *ids)
+
+
+def _require_success(command: str, result: ProgramResult) -> str:
+    if not result.returncode:
+        return result.stdout
+
+    reason = masked("", " ".join(result.stderr.split()))[:_REASON_MAX]
+    raise Failed(f"restic {command} has failed ({reason or f'status {result.returncode}'})")

@@ -1,0 +1,117 @@
+"""`pcsx backup`: back up an application, list its backups, and restore one."""
+
+from __future__ import annotations
+
+import math
+from typing import Final
+
+from pcsx.change.intent import Intent
+from pcsx.common.job_runs import JobRecord, new_backup_record
+from pcsx.services.backup import rules
+from pcsx.services.backup.rules import Backup
+from pcsx.services.job.swapping import swap_record
+from pcsx.services.volume.configured import format_size
+from pcsx.shell.core.run import Run
+from pcsx.shell.core.words import CommandGroup
+from pcsx.shell.services.backup import lookup
+from pcsx.shell.services.job.commands import perform_run
+from pcsx.text.job_texts import format_time
+
+_REPOSITORY_OPTIONS: Final = {
+    "from=REPOSITORY": "Use this restic repository, for example on a new cluster.",
+    "password-file=FILE": "Read its password from this file.",
+}
+
+command = CommandGroup(
+    "backup",
+    """Back up an application, list its backups, or restore one.
+
+    An application's key `backup` names a restic repository and a schedule. A backup has the data
+    at one moment, the revision with its release, files and secrets, and the configuration.
+
+    \b
+    Example: as root
+        pcsx backup now shop
+        pcsx backup list shop
+    """,
+)
+
+
+@command.verb(
+    "now",
+    usage="ID",
+    intent=Intent.WAITS_ITSELF,
+    options={
+        "test": "Also restore it aside, and check it.",
+        "init": "Create the repository again if it has been lost.",
+    },
+)
+def back_up_now(run: Run, words: list[str]) -> None:
+    """Back up an application while it is running, and wait until that is complete.
+
+    \b
+    Example: as root
+        pcsx backup now shop --test
+    """
+    job = lookup.require_backup_job(run, words[0])
+
+    def add_requests(record: JobRecord | None) -> JobRecord | None:
+        if record is None:
+            return None
+        backup = new_backup_record("")
+        if not run.flag("init"):
+            backup = record.get("backup", backup)
+        return {**record, "backup": {**backup, "is_test_requested": run.flag("test")}}
+
+    if (run.flag("init") or run.flag("test")) and not run.flag("dry-run"):
+        swap_record(run.source.call, job, add_requests)
+    perform_run(run, job, run.wait_s or math.inf)
+
+
+@command.verb("list", usage="[ID]", intent=Intent.READS, options=_REPOSITORY_OPTIONS)
+def list_backups(run: Run, words: list[str]) -> None:
+    """List the complete backups of an application, or of all that a repository has.
+
+    \b
+    Example: as root
+        pcsx backup list shop
+    """
+    app = "".join(words)
+    all_backups = lookup.open_repository(run, app).list_backups()
+    apps = [app] if app else sorted({backup.app for backup in all_backups})
+    backups = [backup for name in apps for backup in rules.list_complete(all_backups, name)]
+
+    cluster = lookup.read_cluster_id(run)
+    run.give({"backups": [_describe(backup) for backup in backups]})
+    for backup in backups:
+        run.print(_format_line(backup, cluster))
+    if not backups:
+        run.note("There is no complete backup.")
+
+
+def _describe(backup: Backup) -> dict[str, object]:
+    return {
+        "id": backup.short_id,
+        "app": backup.app,
+        "time_s": backup.time_s,
+        "revision": backup.read_tag("revision"),
+        "bytes": backup.size_bytes,
+        "cluster": backup.cluster,
+        "is_tested": rules.TESTED in backup.tags,
+        "is_empty": rules.EMPTY in backup.tags,
+    }
+
+
+def _format_line(backup: Backup, cluster: str) -> str:
+    remarks = [tag for tag in (rules.TESTED, rules.EMPTY) if tag in backup.tags]
+    if backup.cluster != cluster:
+        remarks.append(f"from the cluster {backup.cluster[:8]}")
+
+    columns = (
+        backup.short_id,
+        f"{format_time(backup.time_s):<19}",
+        f"{backup.app} revision {backup.read_tag('revision')}",
+        f"{format_size(backup.size_bytes):>5}",
+        ", ".join(remarks),
+    )
+    return "  ".join(columns).rstrip()

@@ -1,0 +1,66 @@
+"""The calls of the real restic, which takes half a second for each."""
+
+import os
+import shutil
+import signal
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from pcsx.errors import Failed
+from pcsx.services.backup.runner import restic
+from pcsx.services.backup.runner.restic import Repository
+from tests.waiting import until
+
+pytestmark = [
+    pytest.mark.live,
+    pytest.mark.skipif(not shutil.which("restic"), reason="restic is not installed"),
+]
+
+
+@pytest.fixture
+def repository(tmp_path, monkeypatch):
+    monkeypatch.setenv("RESTIC_CACHE_DIR", str(tmp_path / "cache"))
+    monkeypatch.setattr(restic, "STAGING_ROOT", str(tmp_path / "run"))
+    (tmp_path / "data").mkdir()
+    (tmp_path / "data/a[1].txt").write_text("order")
+
+    repository = Repository(str(tmp_path / "vault"), {"BACKUP_PASSWORD": "secret"}, "pcsx-test")
+    repository.create()
+    return repository
+
+
+def test_lock_of_a_lost_node_heals_without_a_signal_to_its_pid(repository, tmp_path):
+    id, _ = repository.back_up(str(tmp_path), ["--tag=pcsx", "./data"])
+
+    # While it is stopped, its PID exists here, as that of an unrelated process would.
+    argv = repository._build_call("restic", "backup", "--stdin")
+    with subprocess.Popen(argv, env=repository._environment, stdin=subprocess.PIPE) as lost:
+        locks = tmp_path / "vault/locks"
+        until(lambda: any(len(path.name) == 64 for path in locks.iterdir()), 60, "a lock")
+        lost.send_signal(signal.SIGSTOP)
+        try:
+            repository.add_tags(id, ["complete"])
+            status = Path(f"/proc/{lost.pid}/status").read_text()
+        finally:
+            lost.kill()
+
+    (backup,) = repository.list_backups()
+    assert "complete" in backup.tags and backup.first_id.startswith(id)
+    assert int(status.partition("ShdPnd:")[2].split()[0], 16) == 0, "a signal is pending"
+
+
+def test_restore_finds_a_name_with_wildcards_and_fails_on_damage(repository, tmp_path):
+    id, _ = repository.back_up(str(tmp_path), ["./data"])
+    for name in ("good", "bad"):
+        (tmp_path / name).mkdir()
+
+    repository.restore(id, ["/data/a[1].txt"], str(tmp_path / "good"))
+    assert (tmp_path / "good/data/a[1].txt").read_text() == "order"
+
+    # The smallest pack has the file, and the other one the directories.
+    pack = min((tmp_path / "vault/data").glob("*/*"), key=os.path.getsize)
+    pack.write_bytes(bytes(pack.stat().st_size))
+    with pytest.raises(Failed, match="restic restore has failed"):
+        repository.restore(id, ["/data"], str(tmp_path / "bad"))

@@ -1,0 +1,61 @@
+"""Which backup a restore takes, and which ones retention removes."""
+
+import math
+
+import pytest
+
+from pcsx.errors import Failed
+from pcsx.services.backup.rules import Backup, choose_backup, choose_expired, list_complete
+
+
+def backup(time_s, *tags, cluster="own", app="shop", is_complete=True):
+    tags = (f"app={app}", f"cluster={cluster}", *tags, *["complete"] * is_complete)
+    return Backup(str(time_s), str(time_s), time_s, tags)
+
+
+def choose(*backups, until_s=math.inf):
+    chosen = choose_backup(list_complete(backups, "shop"), "own", until_s)
+    return chosen and chosen.time_s
+
+
+def expire_all(*backups):
+    """Return what is removed if the policy wants none of *backups*."""
+    expired = choose_expired(backups, "shop", "own", {item.id for item in backups})
+    return [item.time_s for item in expired]
+
+
+def test_restore_takes_the_last_complete_backup_up_to_its_time():
+    backups = (backup(2), backup(1), backup(3, is_complete=False), backup(4, app="wiki"))
+    assert [choose(*backups, until_s=time_s) for time_s in (0, 1, 2, 9)] == [None, 1, 2, 2]
+
+
+def test_restore_prefers_its_own_cluster_to_a_newer_one():
+    assert choose(backup(1), backup(2, cluster="staging")) == 1
+
+
+def test_new_cluster_takes_the_last_of_successive_clusters():
+    assert choose(backup(1, cluster="a"), backup(2, cluster="b"), backup(3, cluster="b")) == 3
+
+
+def test_new_cluster_does_not_guess_between_concurrent_clusters():
+    with pytest.raises(Failed, match="several clusters"):
+        choose(backup(1, cluster="a"), backup(2, cluster="b"), backup(3, cluster="a"))
+
+
+def test_retention_leaves_other_clusters_and_applications_alone():
+    others = (backup(1, cluster="old"), backup(2, app="wiki", is_complete=False))
+    assert expire_all(*others, backup(3), backup(4)) == [3]
+
+
+def test_retention_spares_the_newest_and_the_last_tested():
+    assert expire_all(backup(1, "tested"), backup(2, "tested"), backup(3), backup(4)) == [1, 3]
+
+
+def test_empty_backups_displace_none_with_data():
+    assert expire_all(backup(1), backup(2), backup(3, "empty"), backup(4, "empty")) == [3]
+
+
+def test_partial_backup_is_removed_only_beside_a_complete_one():
+    partial = backup(2, is_complete=False)
+    assert choose_expired([backup(1), partial], "shop", "own", ()) == [partial]
+    assert expire_all(partial) == []
