@@ -23,7 +23,7 @@ _pcsx_words() {
         'alert update') printf '%s\n' 'path=' 'description=' 'options' 'meta' ;;
         'app') printf '%s\n' 'exec' 'export' 'history' 'pull' 'rollback' 'secret' 'set' ;;
         'app secret') printf '%s\n' 'delete' 'list' 'set' ;;
-        'backup') printf '%s\n' 'list' 'now' ;;
+        'backup') printf '%s\n' 'discard' 'list' 'now' 'restore' ;;
         'booth') printf '%s\n' 'config' 'create' 'delete' 'destroy' 'setup' 'ticket' ;;
         'booth create') printf '%s\n' 'ip' ;;
         'booth setup') printf '%s\n' 'sites' 'arbitrators' ;;
@@ -217,11 +217,13 @@ _pcsx_options() {
         'alert config') printf '%s\n' '--output-format=' '--show-secrets' ;;
         'app export') printf '%s\n' '--show-secrets' ;;
         'app history') printf '%s\n' '--show-secrets' ;;
-        'app rollback') printf '%s\n' '--overwrite' ;;
+        'app rollback') printf '%s\n' '--overwrite' '--with-data' '--yes' ;;
         'app set') printf '%s\n' '--overwrite' ;;
         'apply') printf '%s\n' '--plan' '--prune' '--owner=' '--yes' '--format=' '--overwrite' ;;
+        'backup discard') printf '%s\n' '--yes' ;;
         'backup list') printf '%s\n' '--from=' '--password-file=' ;;
         'backup now') printf '%s\n' '--test' '--init' ;;
+        'backup restore') printf '%s\n' '--at=' '--to=' '--from=' '--password-file=' '--overwrite' '--yes' ;;
         'booth') printf '%s\n' '--booth-conf=' '--booth-key=' '--name=' ;;
         'booth config') printf '%s\n' '--booth-conf=' '--booth-key=' '--name=' ;;
         'booth create') printf '%s\n' '--name=' ;;
@@ -687,8 +689,10 @@ _pcsx_is() {
         'app set') printf '%s\n' open ;;
         'apply') printf '%s\n' open ;;
         'backup') printf '%s\n' closed ;;
+        'backup discard') printf '%s\n' open ;;
         'backup list') printf '%s\n' open ;;
         'backup now') printf '%s\n' open ;;
+        'backup restore') printf '%s\n' open ;;
         'booth') printf '%s\n' open ;;
         'booth config') printf '%s\n' open ;;
         'booth create') printf '%s\n' open ;;

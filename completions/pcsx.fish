@@ -46,7 +46,7 @@ function __pcsx_words
         case 'app secret'
             printf '%s\n' 'delete	Delete a secret that the application no longer uses.' 'list	List the names of an application\'s secrets, and whether it uses them.' 'set	Store the value from standard input as a secret.'
         case 'backup'
-            printf '%s\n' 'list	List the complete backups of an application, or of all that a repository has.' 'now	Back up an application while it is running, and wait until that is complete.'
+            printf '%s\n' 'discard	Delete the earlier data that an application\'s volume has kept.' 'list	List the complete backups of an application, or of all that a repository has.' 'now	Back up an application while it is running, and wait until that is complete.' 'restore	Return an application to its newest backup: the data, and the revision that fits it.'
         case 'booth'
             printf '%s\n' 'config	Show booth\'s configuration on this node.' 'create	Create a group with a virtual IP and the booth service.' 'delete	Delete the resources that run booth.' 'destroy	Remove booth\'s files from this node.' 'setup	Create a booth configuration and key.' 'ticket	Add and remove tickets in booth\'s configuration.'
         case 'booth create'
@@ -429,15 +429,19 @@ function __pcsx_options
         case 'app history'
             printf '%s\n' '--show-secrets	Show passwords instead of asterisks.'
         case 'app rollback'
-            printf '%s\n' '--overwrite	Replace the settings that were changed by hand.'
+            printf '%s\n' '--overwrite	Replace the settings that were changed by hand.' '--with-data	Also return to the data from before the last migration or restore.' '--yes	Do not ask for confirmation.'
         case 'app set'
             printf '%s\n' '--overwrite	Replace the settings that were changed by hand.'
         case 'apply'
             printf '%s\n' '--plan	Show what would be done, without changing anything.' '--prune	Delete the objects that this file has created and no longer defines.' '--owner=	Identify the file by this name instead of its path.' '--yes	Do not ask for confirmation.' '--format=	The file format: toml, crm, xml, cmd or json.' '--overwrite	With a TOML file, replace the settings that were changed by hand.'
+        case 'backup discard'
+            printf '%s\n' '--yes	Do not ask for confirmation.'
         case 'backup list'
             printf '%s\n' '--from=	Use this restic repository, for example on a new cluster.' '--password-file=	Read its password from this file.'
         case 'backup now'
             printf '%s\n' '--test	Also restore it aside, and check it.' '--init	Create the repository again if it has been lost.'
+        case 'backup restore'
+            printf '%s\n' '--at=	Take the last backup up to this time, or the one with this ID.' '--to=	Restore only these paths, into a directory on this machine.' '--from=	Use this restic repository, for example on a new cluster.' '--password-file=	Read its password from this file.' '--overwrite	Replace the settings and files that were changed by hand.' '--yes	Do not ask for confirmation.'
         case 'booth'
             printf '%s\n' '--booth-conf=	The path to the booth configuration file.' '--booth-key=	The path to the booth key file.' '--name=	Name of the booth configuration.'
         case 'booth config'
@@ -1358,9 +1362,13 @@ function __pcsx_is
             printf '%s\n' open
         case 'backup'
             printf '%s\n' closed
+        case 'backup discard'
+            printf '%s\n' open
         case 'backup list'
             printf '%s\n' open
         case 'backup now'
+            printf '%s\n' open
+        case 'backup restore'
             printf '%s\n' open
         case 'booth'
             printf '%s\n' open

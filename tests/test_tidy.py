@@ -489,6 +489,7 @@ NAMING_AN_AGENT = {
 IMPORTING_A_SERVICE = {
     "pcsx.services.deployment.requests": "recipes send files, which are a deployment's",
     "pcsx.shell.services.app.following": "`pcsx logs --follow`",
+    "pcsx.services.backup.server": "the file service fetches a backup onto a volume",
     "pcsx.services.deployment.server.main": "the file service runs it",
     "pcsx.shell.services.hetzner.commands.membership": "setup, join and removal keep server IDs",
     "pcsx.services.job.config": "the logs and the comparison of files need the units of a job",

@@ -22,6 +22,7 @@ from pcsx.files.background import describe_error, run_on_changes
 from pcsx.files.channel import Channel, ConnectionLost, Handler, build_handler
 from pcsx.files.places import StorePlaces, find_run_dir
 from pcsx.files.store import FileStore
+from pcsx.services.backup import server as backups
 from pcsx.services.deployment.server import main as deployments
 from pcsx.system import agent_key
 from pcsx.system.realtime import set_process_name
@@ -44,6 +45,7 @@ class FileService:
             transfer.PUT: build_handler(transfer.PutRequest, partial(transfer.serve_put, store)),
             **deployments.list_handlers(store),
             **follower.list_handlers(),
+            **backups.list_handlers(),
         }
 
     def accept(self, connection: socket.socket) -> None:

@@ -63,6 +63,17 @@ def sync(*paths: str | os.PathLike[str]) -> None:
             os.close(descriptor)
 
 
+def exchange(first: str, second: str) -> None:
+    """Give two files or directories each other's names, in one step."""
+    import ctypes
+
+    in_cwd, rename_exchange = -100, 2
+    library = ctypes.CDLL(None, use_errno=True)
+    if library.renameat2(in_cwd, os.fsencode(first), in_cwd, os.fsencode(second), rename_exchange):
+        number = ctypes.get_errno()
+        raise OSError(number, os.strerror(number), first)
+
+
 def sync_file_system(path: str | os.PathLike[str]) -> None:
     """Sync the file system that contains *path*. `os.sync` would also wait for blocked ones."""
     import ctypes

@@ -54,10 +54,13 @@ class DeploymentSpec(DataSpec):
     account: str = resolved_key("")
     unit_user: str = resolved_key("")
     migration: int = resolved_key(0)
+    data_request: str = resolved_key("")
+    """Names the data that replaces the live data at the next start, once."""
 
     @property
     def has_deployment(self) -> bool:
-        return bool(self.release or self.env or self.secrets or self.files or self.migrate)
+        parts = (self.release, self.env, self.secrets, self.files, self.migrate, self.data_request)
+        return any(parts)
 
     @property
     def deployment_id(self) -> str:
@@ -182,6 +185,9 @@ class DeploymentSpec(DataSpec):
             "directory": self._working_directory,
             "env_file": self.env_file,
             "unit": unit,
+            "volume": self.volume_params.get("name", "") if self.directories else "",
+            "data": ",".join(sorted(self.directories)),
+            "data_request": self.data_request,
         }
 
     @property

@@ -43,6 +43,9 @@ PARAMETERS: Final = (
     "account",
     "directory",
     "env_file",
+    "volume",
+    "data",
+    "data_request",
     "unit",
     "stack",
 )
@@ -96,6 +99,10 @@ class Deployment(NamedTuple):
     account: Account | None
     directory: str
     env_file: str
+    volume: str
+    """The name of the volume with the directories *data*, if there is one."""
+    data: tuple[str, ...]
+    data_request: str
     unit: str
     """The unit that runs the program, if there is one."""
     stack: StackSettings | None = None
@@ -108,6 +115,7 @@ class Deployment(NamedTuple):
             ("app", APP_ID.pattern),
             ("release", f"({_DIGEST})?"),
             ("migration", "[0-9]{0,9}"),
+            ("volume", r"(\w[\w.-]*)?"),
             ("user", r"(\w[\w.@-]*)?"),
         ):
             if not re.fullmatch(pattern, texts[name]):
@@ -134,6 +142,9 @@ class Deployment(NamedTuple):
             account=Account.parse(texts["account"]) if texts["account"] else None,
             directory=texts["directory"],
             env_file=texts["env_file"],
+            volume=texts["volume"],
+            data=tuple(require_plain_path(path) for path in texts["data"].split(",") if path),
+            data_request=texts["data_request"],
             unit=texts["unit"],
             stack=parse_stack(texts["stack"]),
         )

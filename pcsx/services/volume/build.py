@@ -120,11 +120,15 @@ class DataSpec(ProgramSpec):
             params["size"] = self.size
         return params
 
+    @property
+    def volume_params(self) -> Mapping[str, str]:
+        return self.planned_volume or self.request_volume()
+
     def build_volume(self) -> Iterator[Element]:
         if not self.directories:
             return
 
-        params = self.planned_volume or self.request_volume()
+        params = self.volume_params
         volume = primitive(
             self.volume_id,
             AGENT.name,

@@ -12,6 +12,8 @@ from pcsx.values import parse_duration_ms
 STORAGE_DIRECTORY: Final = "/var/lib/pcsx-volumes"
 """It is outside pcsx's state, so that removing the cluster or the package keeps the data."""
 RUN_DIRECTORY: Final = "/run/pcsx-volumes"
+DATA_SETS: Final = "/.pcsx/data"
+"""The place in a volume for the data that is not live (`kept_data.py`)."""
 PARAMETERS: Final = (
     "name",
     "directories",

@@ -105,6 +105,9 @@ def parse_since(text: str, now: datetime, option: str = "--since") -> datetime:
     if words == "yesterday":
         return midnight - timedelta(days=1)
 
+    if match := re.fullmatch(r"(today|yesterday) +(\S+)", words):
+        words = f"{parse_since(match[1], now):%F} {match[2]}"
+
     match = re.fullmatch(r"-?(\d+) *([a-z]+?)s?(?: +ago)?", words)
     if match is not None:
         duration_ms = parse_duration_ms(match[1] + _UNITS.get(match[2], match[2]))

@@ -32,6 +32,7 @@ NOON = datetime(2026, 12, 24, 12, tzinfo=UTC)
         ("18:30", timedelta(hours=17.5)),
         ("2026-12-24 06:00", timedelta(hours=6)),
         ("2026-12-20", timedelta(days=4, hours=12)),
+        ("yesterday 14:00", timedelta(hours=22)),
     ],
 )
 def test_since_takes_times_and_durations(text: str, ago: timedelta):

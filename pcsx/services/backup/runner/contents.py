@@ -28,7 +28,9 @@ from pcsx.services.backup import definition
 from pcsx.services.backup.config import list_backup_secrets
 from pcsx.services.backup.definition import ReleaseFile, SavedDefinition
 from pcsx.services.deployment.config import MigrationRecord
+from pcsx.services.volume.agent.data_sets import DataSets, is_partly_swapped
 from pcsx.services.volume.agent.mapping import VolumeMapping
+from pcsx.services.volume.kept_data import choose_swap
 
 _SETTLE_S: Final = 600
 _POLL_S: Final = 2
@@ -71,16 +73,26 @@ def settled_moment(app: str) -> Iterator[tuple[ApplicationState, str]]:
     deadline_s = time.monotonic() + _SETTLE_S
     while True:
         state = ApplicationState.read(app)
+        if "data" in state.service.manual and not state.spec.directories:
+            raise Failed(f"{app} has lost its volume, so a backup would lack its data")
+
         if not (reason := state.explain_unsettled()):
             with _snapshot(state.spec) as root:
-                if ApplicationState.read(app).service.running == state.service.running:
+                is_same = ApplicationState.read(app).service.running == state.service.running
+                if is_same and not _awaits_swap(state.spec, root):
                     yield state, root
                     return
-            reason = "it keeps changing"
+            reason = "it has not started with its new revision"
 
         if time.monotonic() > deadline_s:
             raise Failed(f"{app} cannot be backed up, because {reason}")
         time.sleep(_POLL_S)
+
+
+def _awaits_swap(spec: AppSpec, root: str) -> bool:
+    sets = DataSets(spec.present_volume["name"], root).list() if spec.directories else ()
+    is_half_done = any(map(is_partly_swapped, sets))
+    return is_half_done or choose_swap(sets, spec.data_request, spec.migration) is not None
 
 
 @contextmanager
@@ -91,6 +103,10 @@ def _snapshot(spec: AppSpec) -> Iterator[str]:
 
     volume = spec.present_volume
     with VolumeMapping(volume["name"], f"/dev/drbd{volume['minor']}").snapshot() as root:
+        # restic would skip it with a warning, and succeed.
+        for path in spec.directories:
+            if not os.path.isdir(root + path):
+                raise Failed(f"{path} is not on the volume yet")
         yield root
 
 
@@ -105,6 +121,8 @@ def write_definition(state: ApplicationState, store: FileStore) -> list[str]:
     saved = SavedDefinition(
         format=definition.FORMAT, configuration=configuration, objects={}, releases={}
     )
+    path = Path(definition.definition_path(app))
+    releases = path.with_name("releases")
     peers = FilePeers()
     for digest in sorted(digests):
         fetch(store, peers, digest)
@@ -112,13 +130,13 @@ def write_definition(state: ApplicationState, store: FileStore) -> list[str]:
 
         with store.open(digest) as file:
             if (size := file.seek(0, os.SEEK_END)) > SMALL_BYTES_MAX:
-                saved["releases"][digest] = ReleaseFile(path=file.name, size=size)
+                saved["releases"][digest] = ReleaseFile(path=f"{releases}/{digest}", size=size)
+                if not releases.is_symlink():
+                    releases.symlink_to(os.path.dirname(file.name))
             else:
                 saved["objects"][digest] = base64.b64encode(store.read(digest)).decode()
 
-    path = Path(definition.definition_path(app))
-    path.parent.parent.mkdir(mode=0o700, exist_ok=True)
-    path.parent.mkdir(mode=0o700, exist_ok=True)
+    plain = path.with_name("configuration.xml")  # for use without pcsx
+    plain.write_text(configuration)
     path.write_text(json.dumps(saved))
-    path.with_name("configuration.xml").write_text(configuration)  # for use without pcsx
-    return [str(path.parent), *(release["path"] for release in saved["releases"].values())]
+    return [str(path), str(plain), *(release["path"] for release in saved["releases"].values())]

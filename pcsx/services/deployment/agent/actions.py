@@ -62,6 +62,11 @@ def _with_installation(work: Callable[[Installation], None]) -> int:
 
 def _start() -> int:
     def start(installation: Installation) -> None:
+        if _has_data_sets():
+            from pcsx.services.deployment.agent.data import swap_if_due
+
+            swap_if_due(installation.deployment)
+
         installation.activate()
         if installation.deployment.migrate:
             from pcsx.services.deployment.agent.migration import migrate_once
@@ -70,6 +75,13 @@ def _start() -> int:
             _stop_containers()
 
     return _with_installation(start)
+
+
+def _has_data_sets() -> bool:
+    from pcsx.services.volume.settings import DATA_SETS, mount_root
+
+    volume = get_parameter("volume")
+    return bool(volume) and os.path.isdir(mount_root(volume) + DATA_SETS)
 
 
 def _reload() -> int:

@@ -72,6 +72,21 @@ runs its migration. `pcsx apply` creates and updates this resource, so do not ch
 <shortdesc lang="en">Environment file</shortdesc>
 <content type="string" default=""/>
 </parameter>
+<parameter name="volume">
+<longdesc lang="en">The name of the application's volume.</longdesc>
+<shortdesc lang="en">Volume</shortdesc>
+<content type="string" default=""/>
+</parameter>
+<parameter name="data">
+<longdesc lang="en">The directories on that volume, separated by commas.</longdesc>
+<shortdesc lang="en">Directories</shortdesc>
+<content type="string" default=""/>
+</parameter>
+<parameter name="data_request">
+<longdesc lang="en">Names the restored or earlier data that replaces them at the next start, once.</longdesc>
+<shortdesc lang="en">Requested data</shortdesc>
+<content type="string" default=""/>
+</parameter>
 <parameter name="unit">
 <longdesc lang="en">The systemd unit that runs the program.</longdesc>
 <shortdesc lang="en">Unit</shortdesc>

@@ -7,7 +7,7 @@ import os
 import re
 import signal
 import time
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from typing import Final, NamedTuple
 
 from pcsx.services.ocf.call import ActionFailed
@@ -81,14 +81,14 @@ def mount_points(device: str, process: str = "self") -> list[str]:
     return [mount.point for mount in list_mounts(process) if mount.device == number]
 
 
-def unmount_all(device: str) -> None:
-    """Unmount *device* everywhere, and end the processes that still use it.
+def unmount_all(device: str, only: Collection[str] = ()) -> None:
+    """Unmount *device* everywhere or *only* at some places, and end the processes that use it.
 
     The service has stopped by now. The others, such as a backup or an administrator's shell, would
     otherwise get the node fenced.
     """
     started = time.monotonic()
-    while points := mount_points(device):
+    while points := [point for point in mount_points(device) if point in only or not only]:
         try:
             run("umount", "--recursive", points[-1])
         except ActionFailed:

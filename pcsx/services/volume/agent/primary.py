@@ -12,6 +12,7 @@ from pcsx.services.volume.decisions import DiskState, NodeView
 from pcsx.services.volume.record import VERIFY_REQUEST, VolumeCopy, VolumeRecord
 
 from . import mounts, repair, verifying
+from .data_sets import steady_mounts
 from .flushing import keep_flushing, read_flush_error
 from .health import PrimaryFacts, describe_primary
 from .instance import UNPROVEN, VolumeInstance
@@ -117,7 +118,8 @@ def _grow(instance: VolumeInstance, view: NodeView) -> None:
 def report(instance: VolumeInstance, faults: list[str], *, probes: bool = True) -> None:
     """Publish the state of the primary, and raise `ActionFailed` if it needs to be recovered."""
     view = instance.look()
-    points = mounts.mount_points(instance.device)
+    with steady_mounts(instance.settings.name):
+        points = mounts.mount_points(instance.device)
     unmounted = [path for path in (instance.root, *view.settings.directories) if path not in points]
 
     # Anything that touches a suspended file system would hang.

@@ -16,6 +16,7 @@ from pcsx.services.volume.integrity import IntegrityRecord
 from pcsx.services.volume.record import VolumeRecord
 
 from . import founding, mounts, receipts
+from .data_sets import DataSets
 from .directories import bind, move_in, seal
 from .flushing import FLUSH_ERROR
 from .health import explain_obstacle
@@ -62,6 +63,7 @@ def promote(instance: VolumeInstance) -> None:
 
     instance.mapping.create()
     mounts.mount(instance.device, instance.root)
+    DataSets(instance.settings.name).settle()
     for directory in instance.settings.directories:
         if directory not in record.directories:
             _move_in(instance, directory)

@@ -144,17 +144,32 @@ def pull(run: Run, words: list[str]) -> None:
     _commit(change)
 
 
-@command.verb("rollback", usage="ID [REVISION]", intent=Intent.CONFIG, options=_OVERWRITE)
+@command.verb(
+    "rollback",
+    usage="ID [REVISION]",
+    intent=Intent.CONFIG,
+    options={
+        **_OVERWRITE,
+        "with-data": "Also return to the data from before the last migration or restore.",
+        "yes": "Do not ask for confirmation.",
+    },
+)
 def rollback(run: Run, words: list[str]) -> None:
     """Return a service to its previous revision, or to the one with this number.
 
-    That includes its release, files and secrets. The result is a new revision. Data is not rolled
-    back, and never leaves its volume.
+    That includes its release, files and secrets. The result is a new revision. Data is rolled back
+    only with --with-data, which keeps the present data on the volume.
 
     \b
     Example: as root
         pcsx app rollback shop --wait
     """
+    if run.flag("with-data"):
+        from pcsx.shell.services.backup.live_data import LiveData
+
+        LiveData(run, words[0]).roll_back("".join(words[1:]))
+        return
+
     change = ServiceChange(run, Session(run))
     recipe, service = _require_service(words[0], change.configured)
 

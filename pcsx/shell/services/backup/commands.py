@@ -3,17 +3,24 @@
 from __future__ import annotations
 
 import math
+from pathlib import Path
 from typing import Final
 
 from pcsx.change.intent import Intent
 from pcsx.common.job_runs import JobRecord, new_backup_record
+from pcsx.errors import PcsxError
 from pcsx.services.backup import rules
 from pcsx.services.backup.rules import Backup
 from pcsx.services.job.swapping import swap_record
 from pcsx.services.volume.configured import format_size
+from pcsx.services.volume.kept_data import DataSet, find_time_s
+from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 from pcsx.shell.services.backup import lookup
+from pcsx.shell.services.backup.live_data import LiveData, confirm
+from pcsx.shell.services.backup.plain_files import restore_path
+from pcsx.shell.services.backup.saved import SavedApplication, find_backup
 from pcsx.shell.services.job.commands import perform_run
 from pcsx.text.job_texts import format_time
 
@@ -72,11 +79,18 @@ def back_up_now(run: Run, words: list[str]) -> None:
 def list_backups(run: Run, words: list[str]) -> None:
     """List the complete backups of an application, or of all that a repository has.
 
+    It also lists the earlier data that the application's volume has kept.
+
     \b
     Example: as root
         pcsx backup list shop
     """
     app = "".join(words)
+    if app and not run.option("from"):
+        live = LiveData(run, app)
+        if _list_kept(run, live) and not live.spec.backup_entries:
+            return
+
     all_backups = lookup.open_repository(run, app).list_backups()
     apps = [app] if app else sorted({backup.app for backup in all_backups})
     backups = [backup for name in apps for backup in rules.list_complete(all_backups, name)]
@@ -87,6 +101,19 @@ def list_backups(run: Run, words: list[str]) -> None:
         run.print(_format_line(backup, cluster))
     if not backups:
         run.note("There is no complete backup.")
+
+
+def _list_kept(run: Run, live: LiveData) -> bool:
+    """Print the sets on the volume, and return whether there are any."""
+    try:
+        sets = live.list_sets()
+    except PcsxError as error:  # the backups are needed all the more
+        run.warn(str(error))
+        return False
+
+    for data in sets:
+        run.print(_format_set(live, data))
+    return bool(sets)
 
 
 def _describe(backup: Backup) -> dict[str, object]:
@@ -115,3 +142,63 @@ def _format_line(backup: Backup, cluster: str) -> str:
         ", ".join(remarks),
     )
     return "  ".join(columns).rstrip()
+
+
+@command.verb(
+    "restore",
+    usage="[ID] [PATH]...",
+    intent=Intent.WAITS_ITSELF,
+    options={
+        "at=TIME": "Take the last backup up to this time, or the one with this ID.",
+        "to=DIRECTORY": "Restore only these paths, into a directory on this machine.",
+        **_REPOSITORY_OPTIONS,
+        "overwrite": "Replace the settings and files that were changed by hand.",
+        "yes": "Do not ask for confirmation.",
+    },
+)
+def restore(run: Run, words: list[str]) -> None:
+    """Return an application to its newest backup: the data, and the revision that fits it.
+
+    The backup is fetched while the application keeps running, which then restarts. Its present
+    data is kept, and `pcsx app rollback --with-data` returns to that.
+
+    \b
+    Example: as root
+        pcsx backup restore shop --at "yesterday 14:00" --wait
+        pcsx backup restore shop uploads/a.pdf --to /tmp
+    """
+    run.live_only("the data is on the nodes")
+    app, *paths = words or [""]
+    if bool(paths) != bool(run.option("to")):
+        raise args.wrong_words("PATH and --to need each other")
+
+    repository = lookup.open_repository(run, app)
+    backups = repository.list_backups()
+    saved = SavedApplication(repository, find_backup(run, backups, app))
+    for path in paths:
+        restore_path(run, saved, path, Path(run.option("to")))
+    if not paths:
+        LiveData(run, app).restore(saved)
+
+
+@command.verb("discard", usage="ID", options={"yes": "Do not ask for confirmation."})
+def discard(run: Run, words: list[str]) -> None:
+    """Delete the earlier data that an application's volume has kept. The backups stay.
+
+    \b
+    Example: as root
+        pcsx backup discard shop
+    """
+    live = LiveData(run, words[0])
+    if not (sets := live.list_unneeded()):
+        run.mark_no_change()
+        run.note(f"The volume of {words[0]} has kept no earlier data.")
+    elif confirm(run, ["This deletes:", *(_format_set(live, data) for data in sets)]):
+        live.delete_sets(sets)
+        run.mark_changed()
+
+
+def _format_set(live: LiveData, data: DataSet) -> str:
+    number = live.find_revision(data)
+    content = f"the data of revision {number}" if number else "data that no client has used"
+    return f"{'kept':<8}  {format_time(find_time_s(data)):<19}  {content}, in {data['path']}"

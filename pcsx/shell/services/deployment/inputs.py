@@ -27,6 +27,7 @@ def read_inputs(spec: AppSpec, previous: AppSpec | None, inputs: LocalInputs) ->
     running = previous or AppSpec(id=spec.id)
     if spec.compose:
         spec = replace(spec, image_digests=running.image_digests)
+    spec = replace(spec, data_request=running.data_request)
     if not spec.has_deployment:
         return spec
 
