@@ -24,6 +24,7 @@ _pcsx_words() {
         'app') printf '%s\n' 'exec' 'export' 'history' 'pull' 'rollback' 'secret' 'set' ;;
         'app secret') printf '%s\n' 'delete' 'list' 'set' ;;
         'backup') printf '%s\n' 'discard' 'list' 'now' 'restore' ;;
+        'backup restore') printf '%s\n' 'PATH|KEY=' ;;
         'booth') printf '%s\n' 'config' 'create' 'delete' 'destroy' 'setup' 'ticket' ;;
         'booth create') printf '%s\n' 'ip' ;;
         'booth setup') printf '%s\n' 'sites' 'arbitrators' ;;

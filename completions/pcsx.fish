@@ -47,6 +47,8 @@ function __pcsx_words
             printf '%s\n' 'delete	Delete a secret that the application no longer uses.' 'list	List the names of an application\'s secrets, and whether it uses them.' 'set	Store the value from standard input as a secret.'
         case 'backup'
             printf '%s\n' 'discard	Delete the earlier data that an application\'s volume has kept.' 'list	List the complete backups of an application, or of all that a repository has.' 'now	Back up an application while it is running, and wait until that is complete.' 'restore	Return an application to its newest backup: the data, and the revision that fits it.'
+        case 'backup restore'
+            printf '%s\n' 'PATH|KEY='
         case 'booth'
             printf '%s\n' 'config	Show booth\'s configuration on this node.' 'create	Create a group with a virtual IP and the booth service.' 'delete	Delete the resources that run booth.' 'destroy	Remove booth\'s files from this node.' 'setup	Create a booth configuration and key.' 'ticket	Add and remove tickets in booth\'s configuration.'
         case 'booth create'

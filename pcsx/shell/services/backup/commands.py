@@ -6,9 +6,11 @@ import math
 from pathlib import Path
 from typing import Final
 
+from pcsx.apps.configured import ResourceIndex
 from pcsx.change.intent import Intent
+from pcsx.cib.editable import unseal
 from pcsx.common.job_runs import JobRecord, new_backup_record
-from pcsx.errors import PcsxError
+from pcsx.errors import Failed, PcsxError
 from pcsx.services.backup import rules
 from pcsx.services.backup.rules import Backup
 from pcsx.services.job.swapping import swap_record
@@ -19,6 +21,7 @@ from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 from pcsx.shell.services.backup import lookup
 from pcsx.shell.services.backup.live_data import LiveData, confirm
+from pcsx.shell.services.backup.new_application import create_applications
 from pcsx.shell.services.backup.plain_files import restore_path
 from pcsx.shell.services.backup.saved import SavedApplication, find_backup
 from pcsx.shell.services.job.commands import perform_run
@@ -146,7 +149,7 @@ def _format_line(backup: Backup, cluster: str) -> str:
 
 @command.verb(
     "restore",
-    usage="[ID] [PATH]...",
+    usage="[ID] [ARGUMENT]...",
     intent=Intent.WAITS_ITSELF,
     options={
         "at=TIME": "Take the last backup up to this time, or the one with this ID.",
@@ -162,23 +165,50 @@ def restore(run: Run, words: list[str]) -> None:
     The backup is fetched while the application keeps running, which then restarts. Its present
     data is kept, and `pcsx app rollback --with-data` returns to that.
 
+    With --from, it creates the applications that this cluster lacks, with their jobs. An argument
+    KEY=VALUE replaces a value, such as the address. With --to, the arguments are paths.
+
     \b
     Example: as root
         pcsx backup restore shop --at "yesterday 14:00" --wait
         pcsx backup restore shop uploads/a.pdf --to /tmp
+        pcsx backup restore --from sftp:vault:/shop --password-file FILE
     """
     run.live_only("the data is on the nodes")
-    app, *paths = words or [""]
-    if bool(paths) != bool(run.option("to")):
-        raise args.wrong_words("PATH and --to need each other")
+    app, *rest = words or [""]
+    paths = rest if run.option("to") else []
+    if run.option("to") and not paths:
+        raise args.wrong_words("--to needs the paths to restore")
+    if not (paths or all("=" in word for word in rest)):
+        raise args.wrong_words("a path needs --to DIRECTORY")
+    texts = {} if paths else args.pairs(rest)
 
     repository = lookup.open_repository(run, app)
     backups = repository.list_backups()
-    saved = SavedApplication(repository, find_backup(run, backups, app))
-    for path in paths:
-        restore_path(run, saved, path, Path(run.option("to")))
-    if not paths:
-        LiveData(run, app).restore(saved)
+    configured = ResourceIndex(unseal(run.cib()))
+    applications = [
+        SavedApplication(repository, find_backup(run, backups, name))
+        for name in ([app] if app else _list_lacking(backups, configured))
+    ]
+
+    if paths:
+        for path in paths:
+            restore_path(run, applications[0], path, Path(run.option("to")))
+    elif not configured.has(app):
+        create_applications(run, applications, texts)
+    elif texts:
+        raise args.wrong_words(f"{app} exists, so change its values with pcsx app set")
+    else:
+        LiveData(run, app).restore(applications[0])
+
+
+def _list_lacking(backups: list[Backup], configured: ResourceIndex) -> list[str]:
+    apps = {backup.app for backup in backups if rules.COMPLETE in backup.tags}
+    if lacking := sorted(app for app in apps if not configured.has(app)):
+        return lacking
+
+    hint = "To replace the data of one that exists, specify its ID." if apps else ""
+    raise Failed("the repository has no application that this cluster lacks", hint)
 
 
 @command.verb("discard", usage="ID", options={"yes": "Do not ask for confirmation."})
