@@ -188,7 +188,19 @@ class DeploymentSpec(DataSpec):
             "volume": self.volume_params.get("name", "") if self.directories else "",
             "data": ",".join(sorted(self.directories)),
             "data_request": self.data_request,
+            "gate": " ".join(self._list_gated()) if self.migrate and self.directories else "",
         }
+
+    def _list_gated(self) -> Iterator[str]:
+        # The packets for a container are forwarded to it.
+        direction = "in" if self.command or self.unit else "fwd"
+        yield from (f"{direction}:{address.ip}" for address in self.addresses)
+
+        port, protocol = self.split_port()
+        if port:
+            yield f"in:{protocol}/{port}"
+        if port and direction == "fwd" and not self.ip:
+            yield f"fwd:{protocol}/{port}"
 
     @property
     def environment_meta(self) -> dict[str, str]:

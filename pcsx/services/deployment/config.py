@@ -46,6 +46,7 @@ PARAMETERS: Final = (
     "volume",
     "data",
     "data_request",
+    "gate",
     "unit",
     "stack",
 )
@@ -103,6 +104,8 @@ class Deployment(NamedTuple):
     """The name of the volume with the directories *data*, if there is one."""
     data: tuple[str, ...]
     data_request: str
+    gate: tuple[str, ...]
+    """What clients connect to, such as `in:192.0.2.9` or `in:tcp/8080`."""
     unit: str
     """The unit that runs the program, if there is one."""
     stack: StackSettings | None = None
@@ -145,6 +148,7 @@ class Deployment(NamedTuple):
             volume=texts["volume"],
             data=tuple(require_plain_path(path) for path in texts["data"].split(",") if path),
             data_request=texts["data_request"],
+            gate=tuple(texts["gate"].split()),
             unit=texts["unit"],
             stack=parse_stack(texts["stack"]),
         )

@@ -33,6 +33,7 @@ class PrepareRequest(TypedDict):
 
     params: dict[str, str]
     replaced_release: str
+    will_migrate: bool
 
 
 class Prepared(TypedDict):

@@ -74,6 +74,11 @@ def _start() -> int:
             migrate_once(installation.deployment)
             _stop_containers()
 
+        if _has_data_sets():
+            from pcsx.services.deployment.agent.data import guard_copy
+
+            guard_copy(installation.deployment)
+
     return _with_installation(start)
 
 
@@ -116,6 +121,9 @@ def _stop() -> int:
         stop_hook(markers.app, is_kill=os.environ.get("PCSX_KILL") == "1")
 
     _stop_containers()
+    if get_parameter("gate"):
+        _open_gate()
+
     markers.active.unlink(missing_ok=True)
     has_files = get_parameter("files") or get_parameter("reloaded_files")
     if has_files and os.environ.get("PCSX_KILL") != "1":
@@ -137,6 +145,16 @@ def _stop_containers() -> None:
         return  # no migration has started with it, and a failed stop would fence the node
     if stack:
         stop_migration(stack, is_kill=os.environ.get("PCSX_KILL") == "1")
+
+
+def _open_gate() -> None:
+    """The program has stopped, and the next revision may have no deployment that would do this."""
+    from pcsx.services.deployment.agent.gate import ClientGate
+
+    try:
+        ClientGate(get_parameter("volume")).open()
+    except OSError as error:  # a failed stop would fence the node
+        print_exit_reason(error)
 
 
 def _restore_files_if_deleted() -> None:

@@ -87,6 +87,11 @@ runs its migration. `pcsx apply` creates and updates this resource, so do not ch
 <shortdesc lang="en">Requested data</shortdesc>
 <content type="string" default=""/>
 </parameter>
+<parameter name="gate" reloadable="1">
+<longdesc lang="en">The addresses and ports that are closed after a migration, until its trial has passed.</longdesc>
+<shortdesc lang="en">What clients connect to</shortdesc>
+<content type="string" default=""/>
+</parameter>
 <parameter name="unit">
 <longdesc lang="en">The systemd unit that runs the program.</longdesc>
 <shortdesc lang="en">Unit</shortdesc>

@@ -34,6 +34,7 @@ def migrate_once(deployment: Deployment) -> None:
             return
         # A stack that cannot start here must not use up the only run.
         _prepare_stack(deployment)
+        _copy_data(deployment)
         if _commit(stored, text, started):
             break
         time.sleep(_RETRY_S)  # this node's copy was behind
@@ -46,6 +47,13 @@ def migrate_once(deployment: Deployment) -> None:
         _commit(stored, str(started), started._replace(state=MigrationState.FAILED))
         raise
     _commit(stored, str(started), started._replace(state=MigrationState.DONE))
+
+
+def _copy_data(deployment: Deployment) -> None:
+    if deployment.volume:
+        from pcsx.services.deployment.agent.data import copy_before_migration
+
+        copy_before_migration(deployment)
 
 
 def _commit(stored: StoredRecord, old: str, new: MigrationRecord) -> bool:

@@ -29,11 +29,13 @@ from pcsx.files.transfer import fetch
 from pcsx.protocol import CheckReadiness, GetCib
 from pcsx.readiness.machine.data_files import is_data
 from pcsx.services.deployment.agent import releases
+from pcsx.services.deployment.agent.data import require_space_for_copy
 from pcsx.services.deployment.agent.installation import Installation
 from pcsx.services.deployment.agent.installed_files import InstalledFiles
 from pcsx.services.deployment.agent.markers import Markers
 from pcsx.services.deployment.config import SECRETS_SET, Deployment, list_staged_secrets
 from pcsx.services.deployment.requests import FETCH, Done, FetchRequest, Prepared, PrepareRequest
+from pcsx.services.ocf.call import ActionFailed
 
 RETRY_S: Final = 10.0
 INTERVAL_S: Final = 600.0
@@ -47,6 +49,13 @@ def serve_prepare(store: FileStore, channel: Channel, request: PrepareRequest) -
         deployment = Deployment.parse(request["params"])
     except ValueError as error:
         raise Failed(str(error)) from None
+
+    # Now, or the application would stop in vain.
+    if request["will_migrate"]:
+        try:
+            require_space_for_copy(deployment)
+        except ActionFailed as failure:
+            raise Failed(str(failure)) from None
 
     installation = Installation(store, deployment, channel.send_progress)
     installation.prepare_for_commit()

@@ -10,6 +10,7 @@ from pcsx.files.channel import Handler, build_handler
 from pcsx.files.store import FileStore
 from pcsx.services.deployment import requests
 from pcsx.services.deployment.server.commands import serve_execute
+from pcsx.services.deployment.server.gates import open_gates
 from pcsx.services.deployment.server.journal import serve_journal
 from pcsx.services.deployment.server.keeper import DeploymentKeeper, serve_fetch, serve_prepare
 from pcsx.services.deployment.server.stacks import serve_pin, serve_pull, serve_stack_log
@@ -29,4 +30,4 @@ def list_handlers(store: FileStore) -> dict[str, Handler]:
 
 
 def list_steps(store: FileStore, list_other_digests: Callable[[], Iterable[str]]) -> list[Step]:
-    return [DeploymentKeeper(store, list_other_digests).step, TrialWatcher().step]
+    return [DeploymentKeeper(store, list_other_digests).step, TrialWatcher().step, open_gates]

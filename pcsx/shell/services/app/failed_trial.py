@@ -18,6 +18,7 @@ from pcsx.cib.editable import seal, unseal
 from pcsx.cib.properties.options import ROLLED_BACK
 from pcsx.errors import Failed
 from pcsx.protocol import Cleanup
+from pcsx.services.app.build import AppSpec
 from pcsx.services.deployment.rollback import restage_secrets
 from pcsx.shell.agents.last_output import output_of_failed
 from pcsx.shell.change.temporary import retry
@@ -64,6 +65,13 @@ def _restore(
 
     values = service.keep_irreversible(target.values)
     spec = service.load(target._replace(values=values))
+
+    # The start of the deployment resource undoes a migration, so there has to be one.
+    has_migrated = "migrate" in service.running.values
+    if has_migrated and isinstance(spec, AppSpec) and spec.directories and not spec.has_deployment:
+        target = target._replace(detected={**target.detected, "data_request": "none"})
+        spec = service.load(target._replace(values=values))
+
     merge = ThreeWayMerge(configured, service.base, ManualChanges.KEEP)
     merge.apply(spec.build_all())
     restage_secrets(configured, service.spec, spec)

@@ -18,6 +18,7 @@ from pcsx.services.deployment.requests import PREPARE, Prepared, PrepareRequest
 from pcsx.shell.services.recipes.recipe import Site
 from pcsx.shell.services.recipes.shipping import Shipper
 from pcsx.text.listing import listed
+from pcsx.values import parse_whole
 
 NEW_IDS: Final = range(60800, 61184)
 """Neither distributions nor systemd assign these, so they are free on a new machine too."""
@@ -118,7 +119,12 @@ def _prepare(spec: AppSpec, site: Site, shipper: Shipper) -> Iterator[Finding]:
         raise invalid_value("nodes", text, "Exclude remote and guest nodes with nodes=.")
 
     replaced = _find_replaced(spec, site)
-    request = PrepareRequest(params=spec.deployment_params, replaced_release=replaced)
+    last_migration = site.configured.params(spec.deployment_id).get("migration", "")
+    request = PrepareRequest(
+        params=spec.deployment_params,
+        replaced_release=replaced,
+        will_migrate=spec.migration > (parse_whole(last_migration) or 0),
+    )
     online = [name for name in names if name in peers.online]  # the survey reports the others
 
     prepared = {}

@@ -111,9 +111,12 @@ def _describe_fallback(run: Run, id: str, failed: Revision) -> str:
 
     assert failed.trial is not None
     outcome = f"{id} has been rolled back to revision {failed.trial['fallback']}"
-    data = " Its data has not been rolled back." if "migrate" in failed.values else ""
 
     run.reread()
+    data = " Its data has not been rolled back." if "migrate" in failed.values else ""
+    if data and ResourceIndex(unseal(run.cib())).has(f"{id}-with-data"):
+        data = " Any migration of its volume has been undone, unless clients had reached that."
+
     run.pop_wanted()
     run.wanted.names.add(id)
     try:
