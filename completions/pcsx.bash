@@ -24,7 +24,6 @@ _pcsx_words() {
         'app') printf '%s\n' 'exec' 'export' 'history' 'pull' 'rollback' 'secret' 'set' ;;
         'app secret') printf '%s\n' 'delete' 'list' 'set' ;;
         'backup') printf '%s\n' 'discard' 'list' 'now' 'restore' ;;
-        'backup restore') printf '%s\n' 'PATH|KEY=' ;;
         'booth') printf '%s\n' 'config' 'create' 'delete' 'destroy' 'setup' 'ticket' ;;
         'booth create') printf '%s\n' 'ip' ;;
         'booth setup') printf '%s\n' 'sites' 'arbitrators' ;;
@@ -224,7 +223,7 @@ _pcsx_options() {
         'backup discard') printf '%s\n' '--yes' ;;
         'backup list') printf '%s\n' '--from=' '--password-file=' ;;
         'backup now') printf '%s\n' '--test' '--init' ;;
-        'backup restore') printf '%s\n' '--at=' '--to=' '--from=' '--password-file=' '--overwrite' '--yes' ;;
+        'backup restore') printf '%s\n' '--at=' '--to=' '--as=' '--from=' '--password-file=' '--overwrite' '--yes' ;;
         'booth') printf '%s\n' '--booth-conf=' '--booth-key=' '--name=' ;;
         'booth config') printf '%s\n' '--booth-conf=' '--booth-key=' '--name=' ;;
         'booth create') printf '%s\n' '--name=' ;;

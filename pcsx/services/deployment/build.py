@@ -46,6 +46,7 @@ class DeploymentSpec(DataSpec):
     reload: str = key(
         "a shell command that applies changed files without a restart", "", pattern=ANY_TEXT
     )
+    sandbox: str = key("run it without a network, with its data and files below this directory", "")
 
     release_digest: str = resolved_key("")
     file_digests: Table = resolved_key(Table())
@@ -60,7 +61,7 @@ class DeploymentSpec(DataSpec):
     @property
     def has_deployment(self) -> bool:
         parts = (self.release, self.env, self.secrets, self.files, self.migrate, self.data_request)
-        return any(parts)
+        return any(parts) or bool(self.sandbox)
 
     @property
     def deployment_id(self) -> str:
@@ -128,9 +129,27 @@ class DeploymentSpec(DataSpec):
 
         self._check_variables()
         self._check_files()
+        self._check_sandbox()
         for name in ("migrate", "reload"):
             if not getattr(self, name).strip().isprintable():
                 raise invalid_value(name, f"{name} must be one line; use && or a script")
+
+    @property
+    def _sandbox_words(self) -> list[str]:
+        paths = (*self.listed_directories, *self.files)
+        inner = (path.removeprefix(self.sandbox) for path in paths)
+        return [self.sandbox, *inner] if self.sandbox else []
+
+    def _check_sandbox(self) -> None:
+        if self.sandbox and (not self.command or self.ip or self.port or self.url):
+            raise invalid_value("sandbox", "a sandbox needs command=, and has no ip, port or url")
+
+        for path in (*self.listed_directories, *self.files) if self.sandbox else ():
+            if not path.startswith(f"{self.sandbox}/"):
+                raise invalid_value("sandbox", f"{path} must be below {self.sandbox}")
+        for word in self._sandbox_words:
+            if not app_environment.SANDBOX_PATH.fullmatch(word):
+                raise invalid_value("sandbox", f"{word} has a character that a sandbox cannot have")
 
     def _check_variables(self) -> None:
         for name, names in (("env", list(self.env)), ("secrets", self.secrets)):
@@ -187,6 +206,7 @@ class DeploymentSpec(DataSpec):
             "unit": unit,
             "volume": self.volume_params.get("name", "") if self.directories else "",
             "data": ",".join(sorted(self.directories)),
+            "sandbox": " ".join(self._sandbox_words),
             "data_request": self.data_request,
             "gate": " ".join(self._list_gated()) if self.migrate and self.directories else "",
         }
@@ -205,8 +225,8 @@ class DeploymentSpec(DataSpec):
     @property
     def environment_meta(self) -> dict[str, str]:
         """The meta attribute that gives the program its variables and secrets."""
-        value = app_environment.format_meta(self.id, self.secret_digests)
-        return {app_environment.META: value} if self.env or self.secrets else {}
+        value = app_environment.format_meta(self.id, self.secret_digests, self._sandbox_words)
+        return {app_environment.META: value} if self.env or self.secrets or self.sandbox else {}
 
     def build_deployment(self) -> Iterator[Element]:
         if not self.has_deployment:

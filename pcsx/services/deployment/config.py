@@ -47,6 +47,7 @@ PARAMETERS: Final = (
     "data",
     "data_request",
     "gate",
+    "sandbox",
     "unit",
     "stack",
 )
@@ -106,6 +107,7 @@ class Deployment(NamedTuple):
     data_request: str
     gate: tuple[str, ...]
     """What clients connect to, such as `in:192.0.2.9` or `in:tcp/8080`."""
+    sandbox: tuple[str, ...]
     unit: str
     """The unit that runs the program, if there is one."""
     stack: StackSettings | None = None
@@ -148,6 +150,7 @@ class Deployment(NamedTuple):
             volume=texts["volume"],
             data=tuple(require_plain_path(path) for path in texts["data"].split(",") if path),
             data_request=texts["data_request"],
+            sandbox=tuple(texts["sandbox"].split()),
             gate=tuple(texts["gate"].split()),
             unit=texts["unit"],
             stack=parse_stack(texts["stack"]),

@@ -19,7 +19,7 @@ _REASON_MAX: Final = 200
 
 def _list_settings(deployment: Deployment) -> list[str]:
     """Return the unit settings with which a command runs like the application's program."""
-    meta = app_environment.format_meta(deployment.app, deployment.secrets)
+    meta = app_environment.format_meta(deployment.app, deployment.secrets, deployment.sandbox)
     settings = [f"WorkingDirectory={deployment.directory or '/'}"]
     if deployment.stack:
         from pcsx.services.compose.agent.migration import list_unit_settings

@@ -92,6 +92,11 @@ runs its migration. `pcsx apply` creates and updates this resource, so do not ch
 <shortdesc lang="en">What clients connect to</shortdesc>
 <content type="string" default=""/>
 </parameter>
+<parameter name="sandbox">
+<longdesc lang="en">The directory of a sandbox, and the paths at which commands see what is below it.</longdesc>
+<shortdesc lang="en">Sandbox</shortdesc>
+<content type="string" default=""/>
+</parameter>
 <parameter name="unit">
 <longdesc lang="en">The systemd unit that runs the program.</longdesc>
 <shortdesc lang="en">Unit</shortdesc>

@@ -23,6 +23,7 @@ from pcsx.shell.services.backup import lookup
 from pcsx.shell.services.backup.live_data import LiveData, confirm
 from pcsx.shell.services.backup.new_application import create_applications
 from pcsx.shell.services.backup.plain_files import restore_path
+from pcsx.shell.services.backup.rehearsal import create_copy
 from pcsx.shell.services.backup.saved import SavedApplication, find_backup
 from pcsx.shell.services.job.commands import perform_run
 from pcsx.text.job_texts import format_time
@@ -133,7 +134,7 @@ def _describe(backup: Backup) -> dict[str, object]:
 
 
 def _format_line(backup: Backup, cluster: str) -> str:
-    remarks = [tag for tag in (rules.TESTED, rules.EMPTY) if tag in backup.tags]
+    remarks: list[str] = [tag for tag in (rules.TESTED, rules.EMPTY) if tag in backup.tags]
     if backup.cluster != cluster:
         remarks.append(f"from the cluster {backup.cluster[:8]}")
 
@@ -154,6 +155,7 @@ def _format_line(backup: Backup, cluster: str) -> str:
     options={
         "at=TIME": "Take the last backup up to this time, or the one with this ID.",
         "to=DIRECTORY": "Restore only these paths, into a directory on this machine.",
+        "as=ID": "Create a copy with this name, which has no network, jobs or backups.",
         **_REPOSITORY_OPTIONS,
         "overwrite": "Replace the settings and files that were changed by hand.",
         "yes": "Do not ask for confirmation.",
@@ -181,6 +183,8 @@ def restore(run: Run, words: list[str]) -> None:
         raise args.wrong_words("--to needs the paths to restore")
     if not (paths or all("=" in word for word in rest)):
         raise args.wrong_words("a path needs --to DIRECTORY")
+    if run.option("as") and (rest or not app):
+        raise args.wrong_words("--as needs the ID of one application, and nothing else")
     texts = {} if paths else args.pairs(rest)
 
     repository = lookup.open_repository(run, app)
@@ -194,6 +198,8 @@ def restore(run: Run, words: list[str]) -> None:
     if paths:
         for path in paths:
             restore_path(run, applications[0], path, Path(run.option("to")))
+    elif run.option("as"):
+        create_copy(run, applications[0], run.option("as"))
     elif not configured.has(app):
         create_applications(run, applications, texts)
     elif texts:
