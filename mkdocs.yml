@@ -102,6 +102,7 @@ nav:
   - Internals:
       - internals/ring.md
       - internals/deploys.md
+      - internals/backups.md
       - internals/handshakes.md
       - internals/watchdogs.md
       - internals/scheduler.md

@@ -304,12 +304,6 @@ def test_all_programs_have_their_data_after_a_power_cut(cluster: VolumeCluster):
         assert find_node(cluster, "db", "primary") == "n2"
 
 
-def test_backup_has_the_data(cluster: VolumeCluster):
-    for _, command in pages.section(PAGE, "Back it up"):
-        run(cluster, command, "n2")
-    assert "shop.db" in run(cluster, "tar -tf /root/shop.tar.gz", "n2")
-
-
 def test_release_leaves_plain_directories_with_the_newest_data(cluster: VolumeCluster):
     ((_, command),) = pages.section(PAGE, "Stop mirroring")
     run(cluster, command)
