@@ -10,7 +10,7 @@ from pcsx.common.job_runs import JobRecord, new_backup_record
 from pcsx.common.problems import Problem, new_problem
 from pcsx.common.status_model import BackupStatus, Status
 from pcsx.text.job_texts import format_time
-from pcsx.text.redact import masked
+from pcsx.text.redact import HIDDEN, masked
 
 
 def describe_backup(resource: str, to: str, record: JobRecord | None) -> BackupStatus:
@@ -18,7 +18,8 @@ def describe_backup(resource: str, to: str, record: JobRecord | None) -> BackupS
     backup = record.get("backup") if record else None
 
     # What is in a former repository is not known to be anywhere now.
-    if backup is None or backup["destination"] != destination:
+    # The exporter and a read-only web UI cannot compare the two.
+    if backup is None or destination not in (backup["destination"], HIDDEN):
         backup = new_backup_record(destination)
     return BackupStatus(
         resource=resource,

@@ -31,6 +31,7 @@ from pcsx.pe.model import Primitive, Resource, WorkingSet
 from pcsx.pe.read.parameters import params_of
 from pcsx.status.backups import describe_backup
 from pcsx.text.plain_text import one_line
+from pcsx.text.redact import HIDDEN
 
 _PORT_PARAMETERS: Final = {agent.type: agent.port_parameter for agent in AGENTS if agent.port}
 _LOCAL_HOSTS: Final = ("localhost", "127.0.0.1", "::1")
@@ -74,15 +75,20 @@ def describe_services(
 
     for id, details in services.items():
         # A health check has the port that is really used, whatever the agent's default is.
-        details["ports"] = [*dict.fromkeys(checked_ports.get(id) or details["ports"])]
-        details["addresses"] = [*dict.fromkeys(details["addresses"])]
-        details["data"] = [*dict.fromkeys(details["data"])]
+        details["ports"] = _list_visible(checked_ports.get(id) or details["ports"])
+        details["addresses"] = _list_visible(details["addresses"])
+        details["data"] = _list_visible(details["data"])
     return [
         details
         for id, details in services.items()
         if id not in absorbed
-        if any(map(details.get, ("addresses", "ports", "data", "jobs", "backup")))
+        if any(map(details.get, ("addresses", "ports", "data", "jobs", "backup", "volume")))
     ]
+
+
+def _list_visible(values: Iterable[str]) -> list[str]:
+    """Return each value once, without those that this user may not read."""
+    return [value for value in dict.fromkeys(values) if not value.startswith(HIDDEN)]
 
 
 def _add_backups(

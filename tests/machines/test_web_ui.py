@@ -120,7 +120,8 @@ def test_packaged_wall_display_shows_the_services_but_no_command(site: WebSite):
     until(lambda: "https" in cluster.run(read_link), PATIENCE_S, "there is a link")
 
     async def story(page: Browser) -> None:
-        assert f"{NET}.82" not in await page.text("#grid")
+        grid = await page.text("#grid")
+        assert "schedule @yearly" in grid and f"{NET}.82" not in grid and "***" not in grid
         await page.click(".name[data-row=backup]")
         await page.until_text(".job-runs", "succeeded")
         await page.until_text(".definition", "ocf:pcsx:job")

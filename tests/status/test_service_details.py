@@ -2,9 +2,15 @@
 
 from __future__ import annotations
 
+from pcsx.cib.security.access import readable
+from pcsx.cib.security.subject import OBSERVER, Subject
+from pcsx.common.job_runs import new_backup_record
 from pcsx.services.job.rules import JobRules, JobSchedule
 from pcsx.status.alarms import alarms_of
+from pcsx.status.backups import describe_backup
 from pcsx.status.job_problems import job_problems
+from pcsx.text.redact import HIDDEN
+from tests.apps.file_support import SHOP, must_apply
 from tests.shell.support import Shell, shell
 
 __all__ = ["shell"]
@@ -82,3 +88,26 @@ def test_run_that_overruns_its_schedule_raises_an_alarm(shell: Shell):
     status["problems"] = (overrun,) = [*job_problems(status)]
     assert overrun["kind"] == "job-overrun" and "in progress on n1" in overrun["text"]
     assert len([*alarms_of(status)]) == 1
+
+
+def test_observer_sees_the_schedule_and_the_backup_but_no_other_parameter(shell: Shell):
+    backup = 'data = ["/var/lib/shop"]\nsource = "n1"\nbackup = { to = "sftp:vault:/shop" }\n'
+    must_apply(shell, SHOP + backup)
+    shell.must(JOB)
+    shell.path.write_bytes(readable(shell.cib, Subject(OBSERVER)).to_bytes())
+
+    services = {service["id"]: service for service in status_of(shell)["services"]}
+
+    (job,) = services["backup"]["jobs"]
+    assert (job["schedule"], job["timezone"]) == ("@daily", "UTC")
+    assert services["shop"]["backup"]["resource"] == "shop-backup"
+    assert (services["shop"]["addresses"], services["shop"]["data"]) == ([], [])
+    assert "vault" not in shell.path.read_text() and "/opt/" not in shell.path.read_text()
+
+
+def test_last_backup_counts_if_its_destination_is_hidden():
+    record = {"backup": {**new_backup_record("sftp:vault:/shop"), "completed_s": 7}}
+
+    backup = describe_backup("shop-backup", HIDDEN, record)
+
+    assert (backup["completed_s"], backup["destination"]) == (7, HIDDEN)

@@ -49,7 +49,8 @@ async def measure(resources: int, nodes: int) -> None:
         await page.send("Performance.enable", timeDomain="threadTicks")
         before_ms = await busy_ms(page)
         took = []
-        for moved in range(TURNS):
+        for turn in range(TURNS):
+            moved = turn % resources
             overview = overview_of(seen(resources, nodes, moved))
             there = next(iter(overview["rows"][f"service-{moved}"]["on"]))
             drawn = asyncio.create_task(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 from pathlib import Path
 from urllib.parse import urlencode
 
@@ -429,3 +430,75 @@ def test_service_shows_what_was_set_up_as_text_within_the_window(tmp_path: Path,
         assert await page.run("window.hurt") is None and page.errors == []
 
     shown(test, tmp_path, window)
+
+
+def test_application_shows_its_revision_copies_and_last_backup_as_they_change(tmp_path: Path):
+    def overview(revision: int, current: tuple[str, ...], completed_s: int, tested_s: int):
+        copies = [
+            service(f"volume:{number}", name, replica={"is_current": name in current})
+            for number, name in enumerate(("n1", "n2"))
+        ]
+        services = [service("shop", "n1"), service("shop-data", kind="clone", parts=copies)]
+        details = {"id": "shop", "addresses": [], "ports": [], "data": ["/srv"], "jobs": []}
+        details |= {"volume": "shop-data", "revision": revision}
+        details["backup"] = {"completed_s": completed_s, "tested_s": tested_s}
+        return overview_of(state(NODES, services) | {"services": [details]})
+
+    async def test(cluster: LiveCluster, page: Browser, url: str) -> None:
+        line = ".row[data-id=shop] .service"
+        cluster.record_state(2000, overview(1, ("n1",), 0, 0))
+        await page.until_text(line, "revision 1")
+        assert "n2" not in await page.text(line)
+        assert await page.text(f"{line} .warning") == "no backup"
+
+        cluster.record_state(3000, overview(2, ("n1", "n2"), 1_800_000_000, 0))
+        await page.until_text(line, "revision 2")
+        assert re.search(r"copies on n1, n2.*last backup .*untested", await page.text(line), re.S)
+
+        cluster.record_state(4000, overview(2, ("n1", "n2"), 1_800_000_000, 1_800_000_000))
+        await page.until_text(line, "last tested")
+        await page.picture(tmp_path / "application.png")
+        assert page.errors == []
+
+    shown(test, tmp_path)
+
+
+def test_job_shows_its_runs_and_the_time_zones(tmp_path: Path, monkeypatch):
+    run = {"started_s": 1_800_000_000, "ended_s": 1_800_000_004, "node": "n2", "result": "failed"}
+    run |= {"reason": "exit status 3", "needs_attention": True}
+    job = {"resource": "report", "schedule": "30 2 * * *", "timezone": "Europe/Berlin"}
+    job |= {"next_s": 1_800_086_400, "last_run": run, "troubled_runs": [run]}
+    details = {"id": "report", "addresses": [], "ports": [], "data": [], "jobs": [job]}
+    monkeypatch.setattr(PaperHelper, "ask", lambda *_, **__: {"ok": True, "data": {"runs": [run]}})
+
+    async def test(cluster: LiveCluster, page: Browser, url: str) -> None:
+        await page.send("Emulation.setTimezoneOverride", timezoneId="America/New_York")
+        seen = state(NODES, [service("report", "n2")]) | {"services": [details]}
+        cluster.record_state(2000, overview_of(seen))
+        await page.until_text(".service", "30 2 * * * (Europe/Berlin)")
+        assert re.search(r"next run .*03:00.* EST", await page.text(".service"))
+
+        await page.click(".name[data-row=report]")
+        await page.until_text(".job-runs", "failed (exit status 3)")
+        assert "Dismiss failed runs" in await page.text(".actions")
+
+    shown(test, tmp_path)
+
+
+def test_earlier_fencing_explains_only_a_node_that_is_still_offline(tmp_path: Path, monkeypatch):
+    monkeypatch.setattr(PaperHelper, "ask", lambda *_, **__: {"ok": True, "text": "was fenced"})
+
+    def overview(**facts: object):
+        return overview_of(state([NODES[0], node("n2", **facts)], [service("web", "n1")]))
+
+    async def test(cluster: LiveCluster, page: Browser, url: str) -> None:
+        cluster.record_state(2000, overview(state="offline", online=False, reach="down"))
+        await page.until("document.querySelectorAll('.head [data-node]').length === 2")
+        await page.click(".head [data-node=n2]")
+        await page.until_text("#sheet", "was fenced")
+
+        cluster.record_state(3000, overview(standby=True))
+        await page.until_text("#sheet", "n2 is in standby")
+        assert not await page.run("sheet.querySelector('.answer') !== null")
+
+    shown(test, tmp_path)
