@@ -22,6 +22,7 @@ nav:
       - start/demo.md
       - start/install.md
       - start/first-cluster.md
+      - start/year.md
       - start/rented-machines.md
       - start/concepts.md
   - Configure:

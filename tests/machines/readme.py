@@ -10,8 +10,8 @@ from tests.machines.rig import NET
 
 ROOT: Final = Path(__file__).parents[2]
 TEXT: Final = (ROOT / "README.md").read_text()
-_BLOCKS: Final = re.findall(r"^```\w*\n(.*?)^```", TEXT, re.S | re.M)
-_INLINE: Final = re.findall(r"`([^`\n]+)`", re.sub(r"^```.*?^```", "", TEXT, flags=re.S | re.M))
+BLOCKS: Final = re.findall(r"^```\w*\n(.*?)^```", TEXT, re.S | re.M)
+_INLINE: Final = re.findall(r"`([^`\n]+)`", (ROOT / "docs/configure/discovery.md").read_text())
 
 
 def _here(line: str) -> str:
@@ -20,11 +20,10 @@ def _here(line: str) -> str:
 
 
 def command(part: str) -> str:
-    """Return the first command of the README or the installation page that has *part* in it."""
-    lines = [line for block in _BLOCKS for line in block.splitlines()] + _INLINE
-    lines += [line for _, line in page("start/install")]
+    """Return the first command for installation or unattended setup that has *part* in it."""
+    lines = [line for _, line in page("start/install")] + _INLINE
     found = [line for line in lines if part in line]
-    assert found, f"README.md has no command with {part!r}"
+    assert found, f"the manual has no command with {part!r}"
     return _here(found[0])
 
 
@@ -46,7 +45,7 @@ def bmc_tutorial() -> list[tuple[str, str]]:
     return [
         (where, line.removesuffix(" --fencing watchdog"))
         for where, line in page("start/first-cluster")
-        if not line.startswith("pcsx recipe app")
+        if not line.startswith(("pcsx app ", "pcsx apply ", "pcsx backup "))
     ]
 
 

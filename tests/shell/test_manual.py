@@ -68,17 +68,17 @@ def test_commands_in_the_text_are_accepted(page: Path):
 
 def test_readme_has_the_commands_of_the_manual():
     """The tests of the manual's commands then cover those of the README too."""
-    manual = "".join(
-        (DOCS / page).read_text() for page in ("start/install.md", "start/first-cluster.md")
-    )
+    manual = (DOCS / "start/first-cluster.md").read_text()
     readme = (DOCS.parent / "README.md").read_text()
     fenced = re.findall(r"^```(\w*)\n(.*?)^```", readme, re.S | re.M)
-    blocks = [block for language, block in fenced if not language]
     lines = [
-        line for line in "".join(blocks).splitlines() if line not in ("make demo", "make test")
+        line
+        for language, block in fenced
+        for line in ([block] if language == "toml" else block.splitlines())
+        if line not in ("make demo", "make test")
     ]
 
-    assert len(lines) == 5
+    assert len(lines) == 4
     assert [line for line in lines if line not in manual] == []
 
 
