@@ -314,14 +314,16 @@ def test_release_leaves_plain_directories_with_the_newest_data(cluster: VolumeCl
     assert run(cluster, "touch /var/lib/shop/new && ls /var/lib/shop", "n3").split() == ["new"]
 
 
-def test_packages_script_can_run_on_a_drained_standby(cluster: VolumeCluster):
+def test_packages_script_can_run_on_a_standby(cluster: VolumeCluster):
     cluster.machines.boot("n1")
     until(lambda: "n1" in cluster.online(), PATIENCE_S, "n1 has joined", 5)
 
     # These machines reach no mirror, but an upgrade runs the same script.
-    for _, command in pages.section(PAGE, "Upgrade packages"):
-        script = "DEBIAN_FRONTEND=noninteractive dpkg-reconfigure mariadb-server"
-        run(cluster, command.replace("n2", "n1").replace("apt upgrade", script), "n1")
+    unconfigure = (
+        "sed -i '/^Package: mariadb-server$/{n;s/installed/unpacked/}' /var/lib/dpkg/status"
+    )
+    configure = "DEBIAN_FRONTEND=noninteractive dpkg --configure mariadb-server"
+    assert "Setting up" in run(cluster, f"{unconfigure} && {configure}", "n1")
 
     def is_sealed_again() -> bool:
         return run(cluster, "ls /var/lib/mysql", "n1").split() == [MARKER]

@@ -11,7 +11,7 @@ from pcsx.services.volume import decisions
 from pcsx.services.volume.decisions import DiskState, NodeView
 from pcsx.services.volume.record import VERIFY_REQUEST, VolumeCopy, VolumeRecord
 
-from . import mounts, repair, verifying
+from . import mounts, package_scripts, repair, verifying
 from .data_sets import steady_mounts
 from .flushing import keep_flushing, read_flush_error
 from .health import PrimaryFacts, describe_primary
@@ -42,6 +42,7 @@ def tend(instance: VolumeInstance) -> list[str]:
     faults += attempt(lambda: _grow(instance, view))
     faults += attempt(lambda: repair.conclude(instance, view))
     faults += attempt(lambda: verifying.tend(instance))
+    faults += attempt(lambda: package_scripts.register(view.settings.directories))
 
     if view.request not in ("", VERIFY_REQUEST):
         faults += attempt(instance.cluster.clear_request)

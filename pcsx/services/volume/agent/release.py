@@ -14,6 +14,7 @@ from collections.abc import Callable
 from typing import Final
 
 from pcsx.services.ocf.call import ActionFailed, get_parameter
+from pcsx.services.volume.agent import package_scripts
 from pcsx.services.volume.agent.directories import copy_tree, is_mounted
 from pcsx.services.volume.agent.processes import describe_process, find_writers
 from pcsx.services.volume.agent.seals import read_seal, set_aside, unseal
@@ -44,6 +45,7 @@ def put_in_place(directories: list[str]) -> None:
         set_aside(directory)
         os.rename(_staged(directory), directory)
         sync(os.path.dirname(directory))
+    package_scripts.unregister(directories)
 
 
 def unseal_all(directories: list[str], volume: str) -> None:
@@ -52,6 +54,7 @@ def unseal_all(directories: list[str], volume: str) -> None:
         _require_unmounted(directory)
         if read_seal(directory) == volume:
             unseal(directory)
+            package_scripts.unregister([directory])
 
 
 def _staged(directory: str) -> str:

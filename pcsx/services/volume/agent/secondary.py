@@ -10,7 +10,7 @@ from pcsx.services.volume import decisions, verification
 from pcsx.services.volume.decisions import CopyAction, DiskState, NodeView
 from pcsx.services.volume.record import COPY_REQUEST, loss_request
 
-from . import founding, receipts, repair
+from . import founding, package_scripts, receipts, repair
 from .directories import seal
 from .encryption import check_kernel
 from .health import describe_secondary
@@ -30,6 +30,7 @@ def tend(instance: VolumeInstance) -> list[str]:
     faults = attempt(lambda: _tend_copy(instance, view))
     faults += instance.link_faults
     faults += attempt(lambda: _seal_directories(instance, view))
+    faults += attempt(lambda: package_scripts.register(view.settings.directories))
     faults += attempt(lambda: _drop_lapsed_request(instance, view))
 
     if view.holds_copy:
@@ -102,6 +103,10 @@ def follow_resync(instance: VolumeInstance, view: NodeView) -> bool:
 
 
 def _seal_directories(instance: VolumeInstance, view: NodeView) -> None:
+    # A script would fail halfway.
+    if package_scripts.is_dpkg_running():
+        return
+
     moved_in = view.record.directories if view.record else ()
     for directory in view.settings.directories:
         if directory in moved_in:
