@@ -7,7 +7,7 @@ import pytest
 from pcsx.services.deployment.agent import data, gate
 from pcsx.services.deployment.config import Deployment
 from pcsx.services.deployment.server import gates
-from pcsx.services.volume.agent import directories
+from pcsx.services.volume.agent import tree_copy
 from tests.apps.file_support import SHOP, must_apply
 from tests.services.volume.agent.data_sets_support import DIRECTORIES, volume
 
@@ -27,13 +27,20 @@ def policies(volume, monkeypatch):
     monkeypatch.setattr(gate, "run_program", run_ip)
     monkeypatch.setattr(gate, "run_directory", lambda _: str(volume.root.parent))
     monkeypatch.setattr(data, "is_mounted", lambda _: True)
-    monkeypatch.setattr(directories, "_sync_file_system", lambda _: None)
+    monkeypatch.setattr(gate, "hold_back_local_users", lambda *_: None)
+    monkeypatch.setattr(gate.nftables, "delete_tables", lambda _: None)
+    for module in (data, tree_copy):
+        monkeypatch.setattr(module, "sync_file_system", lambda _: None)
     return policies
 
 
-def start(volume, migration, *, migrates=False, request=""):
+def describe(**changes):
     params = {"app": "shop", "volume": "shop", "data": ",".join(DIRECTORIES), "gate": "in:10.0.0.9"}
-    deployment = Deployment.parse({**params, "migration": str(migration), "data_request": request})
+    return Deployment.parse(params | changes)
+
+
+def start(volume, migration, *, migrates=False, request="", **changes):
+    deployment = describe(migration=str(migration), data_request=request, **changes)
     data.swap_if_due(deployment)
     if migrates:
         data.copy_before_migration(deployment)
@@ -63,6 +70,29 @@ def test_gate_that_cannot_close_gives_up_the_way_back(volume, policies):
     start(volume, 2, migrates=True)
     start(volume, 1)
     assert volume.read() == {"schema 2"}
+
+
+def test_program_without_an_address_keeps_what_it_has_written(volume, policies):
+    start(volume, 2, migrates=True, gate="")
+    start(volume, 1, gate="")
+    assert volume.read() == {"schema 2"}
+
+
+def test_prepared_copy_is_no_set_and_gets_the_later_writes(volume, policies):
+    data.prepare_copy(describe())
+    assert not volume.sets.list()
+
+    volume.write("last order")
+    start(volume, 2, migrates=True)
+    start(volume, 1)
+    assert volume.read() == {"last order"}
+
+
+def test_preparation_leaves_the_last_copy_if_there_is_room(volume, policies):
+    start(volume, 2, migrates=True)
+    volume.sets.clear_gated()
+    data.prepare_copy(describe())
+    assert [volume.read(kept["path"]) for kept in volume.sets.list()] == [{"live"}]
 
 
 def test_restore_behind_the_gate_is_not_undone_by_the_next_start(volume, policies):

@@ -15,6 +15,14 @@ def has_user(deployment: Deployment) -> bool:
     return deployment.account is None or _find_user(deployment.user) is not None
 
 
+def find_uid(deployment: Deployment) -> int:
+    """Return the number of the application's user; root's if there is none."""
+    user = deployment.user
+    if entry := _find_user(user):
+        return entry.pw_uid
+    return int(user) if user.isdecimal() else 0
+
+
 def find_group(deployment: Deployment) -> int:
     """Return the primary group of the application's user; root's if there is none."""
     user = deployment.user

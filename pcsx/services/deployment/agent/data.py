@@ -2,16 +2,25 @@
 
 from __future__ import annotations
 
+import glob
 import os
 import sys
+import time
+from contextlib import suppress
+from typing import Final
 
+from pcsx.services.deployment.agent.accounts import find_uid
 from pcsx.services.deployment.agent.gate import ClientGate
 from pcsx.services.deployment.config import Deployment
 from pcsx.services.ocf.call import ActionFailed
-from pcsx.services.volume.agent.data_sets import DataSets, new_label
-from pcsx.services.volume.agent.directories import copy_tree, is_mounted
+from pcsx.services.volume.agent.data_sets import NEXT_COPY, DataSets, new_label
+from pcsx.services.volume.agent.directories import is_mounted
 from pcsx.services.volume.agent.programs import run
 from pcsx.services.volume.kept_data import DataSet, choose_swap, find_last_revision
+from pcsx.services.volume.settings import DATA_SETS, RUN_DIRECTORY, mount_root
+from pcsx.system.files import sync_file_system
+
+_UNUSED_COPY_S: Final = 3600
 
 
 def swap_if_due(deployment: Deployment) -> None:
@@ -28,6 +37,9 @@ def _list_replaceable(sets: DataSets) -> list[DataSet]:
 
 
 def _measure_bytes(*paths: str) -> int:
+    if not paths:
+        return 0
+
     # Files come and go while the program is running.
     output = run("du", "--summarize", "--total", "--block-size=1", "--", *paths, accepted=(0, 1))
     return int(output.splitlines()[-1].split()[0])
@@ -40,17 +52,31 @@ def _needs_copy(deployment: Deployment) -> bool:
     return has_volume and not any(data["is_gated"] for data in sets.list())
 
 
-def require_space_for_copy(deployment: Deployment) -> None:
-    """Raise `ActionFailed` if the data could not be copied before a migration."""
+def prepare_copy(deployment: Deployment) -> None:
+    """Copy the data while the program is still running, so that its stop is short."""
     if not _needs_copy(deployment):
         return
 
     sets = DataSets(deployment.volume)
-    live = [path for item in deployment.data if os.path.isdir(path := sets.root + item)]
-    replaceable = [data["path"] for data in _list_replaceable(sets)]
-    freed_bytes = _measure_bytes(*replaceable) if replaceable else 0
-    if live:
-        sets.require_space(_measure_bytes(*live) - freed_bytes)
+    directories = [item for item in deployment.data if os.path.isdir(sets.root + item)]
+    with sets.creating(NEXT_COPY) as path:
+        live_bytes = _measure_bytes(*(sets.root + item for item in directories))
+        _make_room(sets, live_bytes - _measure_bytes(path))
+        sets.update_next_copy(directories, is_running=True)
+        os.utime(os.path.dirname(path))
+        sync_file_system(path)
+
+
+def _make_room(sets: DataSets, needed_bytes: int) -> None:
+    """The deploy can still be refused, so the last copy goes only if its space is needed."""
+    replaceable = _list_replaceable(sets)
+    sets.require_space(needed_bytes - _measure_bytes(*(data["path"] for data in replaceable)))
+
+    try:
+        sets.require_space(needed_bytes)
+    except ActionFailed:
+        for data in replaceable:
+            sets.delete(data["name"])
 
 
 def copy_before_migration(deployment: Deployment) -> None:
@@ -60,15 +86,24 @@ def copy_before_migration(deployment: Deployment) -> None:
 
     sets = DataSets(deployment.volume)
     name = f"migration-{os.urandom(6).hex()}"
-    with sets.creating(name) as path:
+    with sets.creating(NEXT_COPY):
         for data in _list_replaceable(sets):
             sets.delete(data["name"])
 
-        for directory in deployment.data:
-            os.makedirs(os.path.dirname(path + directory), exist_ok=True)
-            copy_tree(sets.root + directory, path + directory)
+        sets.update_next_copy(deployment.data, is_running=False)
+        sets.rename_next_copy(name)
         sets.mark_gated(name)
         sets.write_label(name, deployment.data, new_label(migration=deployment.migration))
+
+
+def delete_unused_copies() -> None:
+    """Free the space of the copies whose deploys were refused or interrupted."""
+    for path in glob.glob(f"{mount_root('*')}{DATA_SETS}/{NEXT_COPY}"):
+        sets = DataSets(path.removeprefix(RUN_DIRECTORY).split("/")[1])
+        with suppress(ActionFailed, OSError):  # it is in use, or the volume has moved
+            if time.time() - os.stat(path).st_mtime > _UNUSED_COPY_S:
+                with sets.creating(NEXT_COPY):
+                    sets.delete(NEXT_COPY)
 
 
 def guard_copy(deployment: Deployment) -> None:
@@ -78,7 +113,7 @@ def guard_copy(deployment: Deployment) -> None:
     with gate.locked():
         if deployment.migration and any(data["is_gated"] for data in sets.list()):
             try:
-                gate.close(deployment.migration, deployment.gate)
+                gate.close(deployment.migration, deployment.gate, find_uid(deployment))
                 return
             except (ActionFailed, OSError) as failure:
                 print(f"{failure}, so a rollback will leave the data as it is", file=sys.stderr)

@@ -29,7 +29,7 @@ from pcsx.files.transfer import fetch
 from pcsx.protocol import CheckReadiness, GetCib
 from pcsx.readiness.machine.data_files import is_data
 from pcsx.services.deployment.agent import releases
-from pcsx.services.deployment.agent.data import require_space_for_copy
+from pcsx.services.deployment.agent.data import prepare_copy
 from pcsx.services.deployment.agent.installation import Installation
 from pcsx.services.deployment.agent.installed_files import InstalledFiles
 from pcsx.services.deployment.agent.markers import Markers
@@ -50,10 +50,10 @@ def serve_prepare(store: FileStore, channel: Channel, request: PrepareRequest) -
     except ValueError as error:
         raise Failed(str(error)) from None
 
-    # Now, or the application would stop in vain.
+    # Without the space for this, the application would stop in vain.
     if request["will_migrate"]:
         try:
-            require_space_for_copy(deployment)
+            prepare_copy(deployment)
         except ActionFailed as failure:
             raise Failed(str(failure)) from None
 

@@ -5,14 +5,21 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from functools import partial
 
+from pcsx.client import Client
 from pcsx.files.background import Step
 from pcsx.files.channel import Handler, build_handler
 from pcsx.files.store import FileStore
 from pcsx.services.deployment import requests
+from pcsx.services.deployment.agent.data import delete_unused_copies
 from pcsx.services.deployment.server.commands import serve_execute
 from pcsx.services.deployment.server.gates import open_gates
 from pcsx.services.deployment.server.journal import serve_journal
-from pcsx.services.deployment.server.keeper import DeploymentKeeper, serve_fetch, serve_prepare
+from pcsx.services.deployment.server.keeper import (
+    INTERVAL_S,
+    DeploymentKeeper,
+    serve_fetch,
+    serve_prepare,
+)
 from pcsx.services.deployment.server.stacks import serve_pin, serve_pull, serve_stack_log
 from pcsx.services.deployment.server.trials import TrialWatcher
 
@@ -30,4 +37,10 @@ def list_handlers(store: FileStore) -> dict[str, Handler]:
 
 
 def list_steps(store: FileStore, list_other_digests: Callable[[], Iterable[str]]) -> list[Step]:
-    return [DeploymentKeeper(store, list_other_digests).step, TrialWatcher().step, open_gates]
+    keeper = DeploymentKeeper(store, list_other_digests)
+    return [keeper.step, TrialWatcher().step, open_gates, _collect_copies]
+
+
+def _collect_copies(_client: Client) -> float:
+    delete_unused_copies()
+    return INTERVAL_S

@@ -17,7 +17,7 @@ from contextlib import contextmanager, suppress
 from typing import Final
 
 from pcsx.services.ocf.call import ActionFailed
-from pcsx.services.ocf.files import remove
+from pcsx.services.ocf.files import read, remove, write
 from pcsx.services.volume.kept_data import DataSet, SetLabel, find_time_s
 from pcsx.services.volume.settings import DATA_SETS, mount_root, run_directory
 from pcsx.system.files import exchange, sync, sync_file_system, write_atomically
@@ -28,8 +28,11 @@ from .directories import bind, is_mounted
 from .mapping import VolumeMapping
 from .mirror import Mirror
 from .programs import run
+from .tree_copy import TreeCopy
 
 GATED: Final = "gated"
+NEXT_COPY: Final = "next-copy"
+"""The set, without a label, that is going to be the copy from before a migration."""
 _LABEL: Final = "label.json"
 _RESERVED_SHARE: Final = 0.05
 """What a new set must leave free, because the service may still be writing."""
@@ -50,6 +53,7 @@ class DataSets:
         self._volume = name
         self.root = root or mount_root(name)
         self._top = self.root + DATA_SETS
+        self._stamps_file = f"{run_directory(name)}/copied-files"
 
     def require_mounted(self) -> None:
         if not is_mounted(self.root):
@@ -77,7 +81,7 @@ class DataSets:
 
     @contextmanager
     def creating(self, name: str) -> Iterator[str]:
-        """Yield the empty directory of a new set, which counts only once it has a label."""
+        """Yield the directory of a new set, which counts only once it has a label."""
         self.require_mounted()
         with open(run_directory(self._volume) + "/new-data-set", "w") as lock:
             try:
@@ -87,16 +91,34 @@ class DataSets:
 
             # A power cut has left these unfinished.
             for directory in glob.glob(f"{self._top}/*"):
-                if not os.path.exists(f"{directory}/{_LABEL}"):
-                    self.delete(os.path.basename(directory))
+                other = os.path.basename(directory)
+                if other != name and not os.path.exists(f"{directory}/{_LABEL}"):
+                    self.delete(other)
 
-            os.makedirs(f"{self._top}/{name}/files", mode=0o700)
+            os.makedirs(f"{self._top}/{name}/files", mode=0o700, exist_ok=True)
             try:
                 yield f"{self._top}/{name}/files"
             except BaseException:
                 with suppress(ActionFailed, OSError):  # it may have filled the volume
                     self.delete(name)
                 raise
+
+    def update_next_copy(self, directories: Iterable[str], *, is_running: bool) -> None:
+        """Make `NEXT_COPY`, which is being created, equal to the live *directories*."""
+        known = json.loads(read(self._stamps_file) or "{}")
+        self.forget_copied_files()  # an interrupted pass leaves their copies in any state
+
+        copy = TreeCopy(self.root, known, is_running=is_running)
+        for directory in directories:
+            copy.update(self.root + directory, f"{self._top}/{NEXT_COPY}/files{directory}")
+        if is_running:
+            write(self._stamps_file, json.dumps(copy.stamps))
+
+    def forget_copied_files(self) -> None:
+        remove(self._stamps_file)
+
+    def rename_next_copy(self, name: str) -> None:
+        os.rename(f"{self._top}/{NEXT_COPY}", f"{self._top}/{name}")
 
     def write_label(self, name: str, directories: Iterable[str], label: SetLabel) -> None:
         """Complete the set *name*, or give it a new purpose. This fills in the `inodes`."""

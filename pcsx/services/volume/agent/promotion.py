@@ -63,7 +63,10 @@ def promote(instance: VolumeInstance) -> None:
 
     instance.mapping.create()
     mounts.mount(instance.device, instance.root)
-    DataSets(instance.settings.name).settle()
+    sets = DataSets(instance.settings.name)
+    sets.forget_copied_files()  # another node may have lost a file's time of change meanwhile
+    sets.settle()
+
     for directory in instance.settings.directories:
         if directory not in record.directories:
             _move_in(instance, directory)
