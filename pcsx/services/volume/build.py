@@ -30,6 +30,7 @@ _PARAMETERS: Final = (
     "port",
     "owner",
     "encryption",
+    "snapshots",
 )
 
 
@@ -54,6 +55,8 @@ class DataSpec(ProgramSpec):
     """The parameters that the volume has so far."""
     planned_volume: Mapping[str, str] = field(default_factory=dict)
     """Those that a survey of the nodes has chosen."""
+    needs_remount: bool = False
+    """Whether it must restart once, to be mounted so that it can have snapshots."""
     owners: Mapping[str, str] = field(default_factory=dict)
     """The meta attributes with the numbers of the data's users and groups."""
     promote_s: int = PROMOTE_S
@@ -118,6 +121,8 @@ class DataSpec(ProgramSpec):
             params["directories"] = ",".join(self.directories)
         if self.size and not _is_same_size(self.size, params.get("size", "")):
             params["size"] = self.size
+        if self.needs_remount:
+            params["snapshots"] = "true"
         return params
 
     @property

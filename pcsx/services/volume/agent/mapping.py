@@ -89,8 +89,8 @@ class VolumeMapping:
         """
         if not _find_device(self._live):
             raise ActionFailed(
-                "the volume was mounted without snapshots, by pcsx 0.7 or without the module "
-                "dm-mod. Move or restart it once"
+                "the volume was mounted without snapshots. Check that the kernel has the module "
+                "dm-mod, and move the service once"
             )
 
         with self._locked():

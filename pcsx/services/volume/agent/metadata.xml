@@ -65,6 +65,11 @@ them on the promoted node. To configure it, run `pcsx recipe app` with data=.</l
 <shortdesc lang="en">Encryption</shortdesc>
 <content type="string" default="ipsec"/>
 </parameter>
+<parameter name="snapshots">
+<longdesc lang="en">Setting this restarts a volume that pcsx 0.7 has mounted, so that it can be backed up.</longdesc>
+<shortdesc lang="en">Remount for snapshots</shortdesc>
+<content type="boolean" default="false"/>
+</parameter>
 </parameters>
 <actions>
 <action name="start" timeout="120s"/>
