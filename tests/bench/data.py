@@ -20,6 +20,7 @@ from tests.machines.plain_drbd import COMMIT_RATES, Backing, PlainDrbd
 from tests.machines.rig import until
 from tests.machines.scenario import PATIENCE_S
 from tests.machines.volume_support import volume_cluster
+from tests.released.tree import RELEASED_VERSION
 
 SIZE_MIB: Final = 256
 PRIMARY: Final = 0
@@ -27,6 +28,7 @@ STANDBY: Final = 1
 HEADERS: Final = ("", "median", "goal")
 QUIET_S: Final = 10
 """The pause before a measurement, in which the checks that follow a start come to an end."""
+MINOR: Final = "$(grep -oP 'minor \\K[0-9]+' /run/pcsx-volumes/shop-*/drbd.conf)"
 PARTITION: Final = """#!/usr/bin/python3
 # Splits the empty disk in two. The machines have no program for that.
 import struct, subprocess
@@ -141,7 +143,6 @@ def measure_verification_share(shop: Shop, runs: int) -> float:
     """Return the commit rate during a verification, as a share of the rate without one."""
     primary, _ = shop.wait_until_mirrored()
     shop.machines.put("/usr/local/bin/commit-rates", COMMIT_RATES)
-    device = f"$(findmnt --noheadings --nofsroot --output SOURCE {DIRECTORY})"
 
     def measure() -> float:
         return float(shop.cluster.run(f"commit-rates 2 {DIRECTORY}", primary))
@@ -154,14 +155,14 @@ def measure_verification_share(shop: Shop, runs: int) -> float:
     shares = []
     for _ in range(5 * runs):
         during = measure()
-        shop.cluster.run(f"drbdsetup verify {device} --stop=0", primary)
+        shop.cluster.run(f"drbdsetup verify {MINOR} --stop=0", primary)
         until(lambda: shop.drbd(primary).startswith("Connected"), PATIENCE_S, "it has stopped", 0.2)
 
         shares.append(during / measure())
-        shop.cluster.run(f"drbdsetup verify {device} --start=0", primary)
+        shop.cluster.run(f"drbdsetup verify {MINOR} --start=0", primary)
 
     shop.cluster.run("pcsx property unset maintenance-mode")
-    shop.cluster.run(f"drbdsetup verify {device} --stop=0", primary)
+    shop.cluster.run(f"drbdsetup verify {MINOR} --stop=0", primary)
     print(
         f"during a verification: {[round(share, 2) for share in shares]}, {describe_load()}",
         flush=True,
@@ -171,11 +172,10 @@ def measure_verification_share(shop: Shop, runs: int) -> float:
 
 def measure_resync_mb_s(shop: Shop) -> float:
     primary, _ = shop.wait_until_mirrored()
-    device = f"$(findmnt --noheadings --nofsroot --output SOURCE {DIRECTORY})"
     with shop.writer(pause_s=0.05):
         began = time.monotonic()
         shop.cluster.run(
-            f"drbdsetup invalidate-remote {device} && drbdsetup wait-sync {device}", primary
+            f"drbdsetup invalidate-remote {MINOR} && drbdsetup wait-sync {MINOR}", primary
         )
         rate = SIZE_MIB * 2**20 / 1e6 / (time.monotonic() - began)
 
@@ -186,6 +186,31 @@ def measure_resync_mb_s(shop: Shop) -> float:
 
 def describe_load() -> str:
     return f"load average {os.getloadavg()[0]:.1f}"
+
+
+def compare_with_release(shop: Shop, runs: int) -> list[Row]:
+    """Let the last release create a volume, and this version another on the same two machines."""
+    cluster = shop.cluster
+    options = f"size={SIZE_MIB}M source=n1 nodes=n1,n2"
+    shop.create(f"data={DIRECTORY} {options}")
+    shop.wait_until_mirrored()
+
+    # Without monitors, it stays as that release has set it up.
+    cluster.run("pcsx resource meta shop-data maintenance=true")
+    cluster.upgrade()
+    recipe = f"pcsx recipe app new 'command=/bin/sleep infinity' data=/var/lib/new {options}"
+    cluster.run(f"{recipe} --wait={PATIENCE_S}")
+
+    shop.machines.put("/usr/local/bin/commit-rates", COMMIT_RATES)
+    time.sleep(QUIET_S)
+    line = f"commit-rates 10 {DIRECTORY} /var/lib/new"
+    rates = [list(map(float, cluster.run(line, "n1").split())) for _ in range(runs)]
+    print(f"commits per second: {rates}, {describe_load()}", flush=True)
+
+    return [
+        Row(f"commits per second, {RELEASED_VERSION}", median(old for old, _ in rates)),
+        Row("  share of that, this version", median(new / old for old, new in rates), "at least 1"),
+    ]
 
 
 def measure_speed(shop: Shop, runs: int) -> list[Row]:
@@ -244,15 +269,23 @@ def main() -> None:
     parser.add_argument("runs", type=int, nargs="?", default=3)
     parser.add_argument("--only-downtime", action="store_true")
     parser.add_argument("--only-speed", action="store_true")
+    parser.add_argument("--beside-release", action="store_true", help="only commits, of both")
     parser.add_argument("--watchdog", action="store_true", help="fence with softdog, not with BMCs")
     options = parser.parse_args()
     runs = options.runs
 
-    with volume_cluster("bench-data", profile="standard", has_write_cache=False) as cluster:
+    release = RELEASED_VERSION if options.beside_release else ""
+    with volume_cluster(
+        "bench-data", profile="standard", has_write_cache=False, pcsx_release=release
+    ) as cluster:
         if options.watchdog:
             cluster.fence_with_watchdogs()
 
         shop = Shop(cluster)
+        if release:
+            print(tabulate(compare_with_release(shop, runs), HEADERS, floatfmt=".2f"))
+            return
+
         if options.only_speed:
             shop.create(f"data={DIRECTORY} size={SIZE_MIB}M source=n1")
             print(tabulate(measure_speed(shop, runs), HEADERS, floatfmt=".2f"))

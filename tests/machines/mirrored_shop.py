@@ -68,7 +68,8 @@ class Shop:
         self.machines.put("/opt/shop/serve", PROGRAM)
         self.machines.everywhere(f"mkdir -p {DIRECTORY} && sync")
         recipe = f"pcsx recipe app shop command=/opt/shop/serve ip={VIP} port={PORT} {options}"
-        recipe += " backup=none"
+        if not self.machines.pcsx_release:
+            recipe += " backup=none"
         self.cluster.run(f"{recipe} --wait={PATIENCE_S}" if waits else recipe)
 
     def ask(self, request: object, timeout_s: float) -> str | None:

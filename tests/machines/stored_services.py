@@ -17,7 +17,6 @@ from typing import Final
 from tests.machines import container_support
 from tests.machines.mirrored_shop import DIRECTORY, PROGRAM, Shop
 from tests.machines.postgresql import ADDRESS, Database
-from tests.machines.released_packages import released_package
 from tests.machines.rig import NET, until
 from tests.machines.volume_support import DiskMachines, VolumeCluster
 from tests.stored.archives import STORED, pack
@@ -211,27 +210,18 @@ class StoredServices:
         self.cluster.machines.everywhere("systemctl enable --now pcsx")
 
 
-class ReleasedMachines(DiskMachines):
-    """Machines that run a release instead of this checkout's code."""
-
-    def __init__(self, version: str) -> None:
-        super().__init__(3, "stored-release", memory="1G", packages=PACKAGES)
-        self._version = version
-
-    def update_code(self) -> None:
-        for node in self.nodes:
-            shutil.copy(released_package(self._version), self.folder(node) / "pcsx.deb")
-        self.everywhere("dpkg --force-unsafe-io --install /host/pcsx.deb")
-        assert all(self._version in ran.out for ran in self.everywhere("pcsx --version"))
-
-
 def main() -> None:
     parser = argparse.ArgumentParser(description="Record what the agents of a release store.")
     parser.add_argument("version")
     version = parser.parse_args().version
     archive = STORED / f"agents-{version.split('.')[1]}.tar.xz"
 
-    with ReleasedMachines(version) as machines, TemporaryDirectory() as directory:
+    with (
+        DiskMachines(
+            3, "stored-release", memory="1G", packages=PACKAGES, pcsx_release=version
+        ) as machines,
+        TemporaryDirectory() as directory,
+    ):
         services = StoredServices(machines)
         services.install_programs()
         services.create()

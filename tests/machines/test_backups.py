@@ -10,7 +10,6 @@ from tests.machines import backup_support
 from tests.machines.backup_support import PASSWORD_FILE, VAULT, WAIT, BackedUpShop
 from tests.machines.rig import until
 from tests.machines.scenario import PATIENCE_S
-from tests.machines.volume_support import SPEED_UP, TRUST_USERS, DiskMachines, VolumeCluster
 
 pytestmark = pytest.mark.live
 
@@ -30,18 +29,11 @@ for path in "odd", "odd/file":
 
 @pytest.fixture(scope="module")
 def shop() -> Iterator[BackedUpShop]:
-    with DiskMachines(3, "backups") as machines:
-        cluster = VolumeCluster(machines)
-        with backup_support.with_vault(cluster):
-            shop = BackedUpShop(cluster)
-            if not machines.kept:
-                machines.update_code()
-                machines.everywhere(f"{SPEED_UP}; {TRUST_USERS}; sync")
-                for node in machines.nodes:
-                    machines.take_snapshot(node)
-                cluster.create()
-                shop.create()
-            yield shop
+    with backup_support.backup_cluster("backups") as cluster:
+        shop = BackedUpShop(cluster)
+        if not cluster.machines.kept:
+            shop.create()
+        yield shop
 
 
 def on_active(shop: BackedUpShop, line: str) -> str:
@@ -134,12 +126,12 @@ def test_erased_machines_serve_the_orders_again(shop: BackedUpShop):
         machines.run(node, "systemctl kill --signal=STOP pcsx")
     machines.cut_all_power()
     for node in machines.nodes:
-        machines.restore_snapshot(node)
+        machines.erase(node)
         machines.power_on(node)
     for node in machines.nodes:
         machines.boot(node)
-        (machines.folder(node) / "code.json").unlink()
 
+    backup_support.install_restic(shop.cluster)
     shop.cluster.create()
     restore = f"pcsx backup restore --from {VAULT}/shop --password-file {PASSWORD_FILE}"
     shop.cluster.run(f"{restore} --yes {WAIT}", "n2")

@@ -16,6 +16,7 @@ import contextlib
 import copy
 import json
 import os
+import shutil
 import signal
 import subprocess
 import sys
@@ -25,8 +26,10 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Final
 
-from tests.machines.cluster import PATIENT, Cluster
+from pcsx.ring.feature_levels import FEATURES
+from tests.machines.cluster import PATIENT, Cluster, package
 from tests.machines.disk_images import SITE_PACKAGES, compile_code, disk_image
+from tests.machines.released_packages import released_package
 from tests.machines.rig import Machines, until
 from tests.machines.scenario import PATIENCE_S
 from tests.rigs import RIGS
@@ -67,8 +70,11 @@ class DiskMachines(Machines):
         has_write_cache: bool = True,
         lifetime_s: int = 3 * 3600,
         packages: str = PACKAGES,
+        pcsx_release: str = "",
     ) -> None:
         super().__init__(count, name, release=13, packages=packages, disk="1G", memory=memory)
+        self.pcsx_release = pcsx_release
+        """The release that they run instead of this checkout's code."""
         self._program = RIGS / "machines/disk_machines.py"
         self._settings = {"has_write_cache": has_write_cache, "lifetime_s": lifetime_s}
 
@@ -146,6 +152,12 @@ class DiskMachines(Machines):
         for name in (_ROOT_DISK, _UNDO_LOG):
             (self.folder(node) / f"{name}.snapshot").replace(self.folder(node) / name)
 
+    def erase(self, node: str) -> None:
+        """Have a machine that is off boot from a new copy of the image."""
+        assert not self.is_on(node)
+        for name in (_ROOT_DISK, _UNDO_LOG, "code.json"):
+            (self.folder(node) / name).unlink(missing_ok=True)
+
     def list_reset(self) -> list[str]:
         """Return the machines that softdog has reset. They hang until their power is cut."""
 
@@ -164,6 +176,11 @@ class DiskMachines(Machines):
 
     def update_code(self) -> None:
         """Give the machines that are on this checkout's code. No daemon is restarted."""
+        if self.pcsx_release:
+            self._install(released_package(self.pcsx_release), self.nodes)
+            assert all(self.pcsx_release in ran.out for ran in self.everywhere("pcsx --version"))
+            return
+
         code = compile_code(self._packages)
         files = {
             str(path.relative_to(code)): path.stat().st_mtime_ns
@@ -178,6 +195,18 @@ class DiskMachines(Machines):
         self.everywhere(f"cd {SITE_PACKAGES} && {install}", nodes)
         for node in nodes:
             (self.folder(node) / "code.json").write_text(json.dumps(files))
+
+    def upgrade(self) -> None:
+        """Install this checkout's package on one machine after another."""
+        deb = package(self.place)
+        for node in self.nodes:
+            self._install(deb, [node])
+        self.pcsx_release = ""
+
+    def _install(self, deb: Path, nodes: list[str]) -> None:
+        for node in nodes:
+            shutil.copy(deb, self.folder(node) / "pcsx.deb")
+        self.everywhere("dpkg --force-unsafe-io --install /host/pcsx.deb && sync", nodes)
 
     def _pack_changes(self, node: str, code: Path, files: dict[str, int]) -> None:
         folder = self.folder(node)
@@ -250,6 +279,12 @@ class VolumeCluster(Cluster):
             )
         self.all_machines.everywhere("sync")
 
+    def upgrade(self) -> None:
+        """Go from the last release to this checkout's code."""
+        self.all_machines.upgrade()
+        level = f"Feature level: {FEATURES[1]} ("
+        until(lambda: level in self.run("pcsx ring status"), PATIENCE_S, "the new level", 2)
+
     def fence_with_watchdogs(self) -> None:
         """Replace the BMCs with the software watchdog of each machine's own kernel."""
         devices = " ".join(f"power-{node}" for node in self.machines.nodes)
@@ -278,9 +313,12 @@ def volume_cluster(
     profile: str = "vm",
     has_write_cache: bool = True,
     packages: str = PACKAGES,
+    pcsx_release: str = "",
 ) -> Iterator[VolumeCluster]:
     """Yield a cluster that has fencing and no service."""
-    machines = DiskMachines(3, name, has_write_cache=has_write_cache, packages=packages)
+    machines = DiskMachines(
+        3, name, has_write_cache=has_write_cache, packages=packages, pcsx_release=pcsx_release
+    )
     with machines:
         cluster = VolumeCluster(machines, has_witness=has_witness)
         if not machines.kept:
