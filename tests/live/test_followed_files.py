@@ -127,13 +127,13 @@ def test_broken_file_gives_way_to_the_last_that_worked(cluster: Cluster, broken,
     expect(cluster, f"{repaired} cert2 new")
 
 
-def test_conflict_names_both_versions_and_its_advice_keeps_the_newer(cluster: Cluster):
+def test_conflict_names_both_versions_and_the_chosen_one_is_copied(cluster: Cluster):
     active, standby = find_roles(cluster)
     set_price(active, "14")
     set_price(standby, "15")
 
     advice = f"resource copy-config shop-server --from {standby.name}"
-    until(lambda: advice in read_status(cluster), 60, "the conflict")
+    until(lambda: "shop-server --from NODE" in read_status(cluster), 60, "the conflict")
     assert f"UTC on {standby.name}, and is from" in read_status(cluster)
     assert "newer version" in cluster.pcsx("resource copy-config shop", check=False).err
     assert f"Would replace {CONFIG} on {active.name}" in cluster.pcsx(f"{advice} --dry-run").out

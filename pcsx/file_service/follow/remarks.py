@@ -72,17 +72,12 @@ def describe_risks(
         first = conflicts[0]
         verb = "is" if len(conflicts) == 1 else "are"
         subject = "It" if len(conflicts) == 1 else first
+
+        # The times cannot tell which is right, because a restore makes an old version look new.
         yield (
             f"{list_briefly(conflicts)} {verb} not the same as on {reference}. "
             f"{subject} {describe_version(own.paths[first].effective)} on {me}, "
             f"and {describe_version(theirs[first].effective)} on {reference}. "
-            f"{_advise_copy(resource, reference, snapshots)}, "
+            f"Compare them, and choose one with pcsx resource copy-config {resource} --from NODE, "
             f"{advise_ignoring(resource, ignored, conflicts)}"
         )
-
-
-def _advise_copy(resource: str, reference: str, snapshots: Mapping[str, FilesSnapshot]) -> str:
-    for node in (reference, *sorted(snapshots)):
-        if not any(list_newer_paths(other, snapshots[node]) for other in snapshots.values()):
-            return f"Copy the newer version with pcsx resource copy-config {resource} --from {node}"
-    return "No node has the newest version of every file, so merge them by hand"

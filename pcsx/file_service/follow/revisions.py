@@ -140,15 +140,22 @@ def _find_base(own: PathState, context: PathContext) -> FileRevision:
     if not is_edited:
         return base
 
-    # A new machine was set up with a version that the cluster has replaced since.
     is_new = not base.clock
-    if is_new and any(file.fingerprint in revision.former for revision in known):
-        return FileRevision(file, {})
+    fingerprints = {peer.file.fingerprint for peer in context.peers}
+    is_unanimous = context.has_all_peers and fingerprints == {file.fingerprint}
+
+    # A version that the cluster has replaced is no edit. It is from a backup, or a machine's image.
+    # Only the active node can go back to it, or a failover would serve an expired certificate.
+    is_superseded = any(
+        file.fingerprint in revision.former and _includes(revision.clock, base.clock)
+        for revision in known
+    )
+    is_on_active = context.was_active or (is_unanimous and context.has_active_peer)
+    if is_superseded and (is_new or not is_on_active):
+        return base._replace(version=file)
 
     # What was changed on a standby must not spread just because the service has moved there.
     is_authoritative = context.was_active and (is_new or not own.is_diverged)
-    fingerprints = {peer.file.fingerprint for peer in context.peers}
-    is_unanimous = context.has_all_peers and fingerprints == {file.fingerprint}
     if is_authoritative or is_unanimous:
         return supersede(file, [base], context.author)
 

@@ -103,10 +103,44 @@ def test_change_on_a_standby_neither_is_overwritten_nor_spreads(nodes):
     n1, n2, n3 = nodes
     n2.write("mine")
     exchange(*nodes)
-    assert "on n2, and is from" in n2.warning and "copy-config shop --from n2" in n2.warning
+    assert "on n2, and is from" in n2.warning and "copy-config shop --from NODE" in n2.warning
 
     assert move(nodes, n1, n2) == "mine"
     assert move(nodes, n2, n3).endswith("v1")
+
+
+@pytest.mark.parametrize("is_active_lost", [False, True])
+def test_standbys_that_are_restored_from_a_backup_start_with_the_newest(nodes, is_active_lost):
+    n1, n2, n3 = nodes
+    n1.write("v2")
+    n1.write("key", "new.conf")
+    exchange(*nodes)
+    for source, target in ((n1, n2), (n2, n3), (n3, n1)):
+        move(nodes, source, target)
+    if is_active_lost:
+        n1.die()
+
+    for node in (n2, n3):
+        node.write("v1")
+        (node.files / "new.conf").unlink()
+    exchange(*nodes)
+
+    assert not (n2.warning or n3.warning)
+    assert (move(nodes, n1, n2), n2.read("new.conf")) == ("v2", "key")
+    assert move(nodes, n2, n3) == "v2"
+
+
+@pytest.mark.parametrize("order", [(0,), (1, 2, 0), (1, 0, 2)])
+def test_return_to_an_earlier_version_on_the_active_node_follows(nodes, order):
+    for node in nodes:
+        node.write("v2")
+        exchange(*nodes)
+    for index in order:
+        nodes[index].write("v1")
+        exchange(*nodes)
+
+    assert not any(node.warning for node in nodes)
+    assert move(nodes, nodes[0], nodes[1]) == "v1"
 
 
 def test_change_on_a_standby_just_before_its_start_is_not_overwritten(nodes):
@@ -157,7 +191,7 @@ def test_change_on_the_former_active_node_after_the_failover_is_a_standbys(nodes
     assert move(nodes, n2, n3).endswith("v1")
 
 
-def test_changes_on_two_active_nodes_conflict_and_the_advice_keeps_the_newer(nodes):
+def test_changes_on_two_active_nodes_conflict_and_the_advice_prefers_neither(nodes):
     n1, n2, n3 = nodes
     n1.write("first")
     n1.die()
@@ -166,7 +200,7 @@ def test_changes_on_two_active_nodes_conflict_and_the_advice_keeps_the_newer(nod
     n1.boot()
     exchange(*nodes)
 
-    assert "--from n2" in n1.warning
+    assert "--from NODE" in n1.warning
     assert (move(nodes, n2, n3), move(nodes, n3, n1)) == ("second", "first")
 
 
