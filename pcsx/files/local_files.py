@@ -101,6 +101,12 @@ def write_file(
         return kept
 
 
+def keep_copy(path: str, replaced_root: str) -> None:
+    """Copy the file at *path* below *replaced_root*, or raise `Failed`."""
+    with _opened(path) as entry:
+        entry.save_copy(replaced_root)
+
+
 class _Unusable(Exception):
     """The text completes a sentence about the file."""
 

@@ -94,3 +94,50 @@ def test_release_with_written_data_is_never_collected(node, store, monkeypatch):
     assert collect() == [True] * 4
     monkeypatch.setattr(releases, "UNUSED_S", -1)
     assert collect() == [False, True, True, True]
+
+
+@pytest.fixture
+def release(node, tmp_path, monkeypatch):
+    """Return an installation on a standby, and its program."""
+    monkeypatch.setattr(releases, "REPLACED_ROOT", str(tmp_path / "replaced"))
+    installation = node(release="code")
+    installation.update_standby(lambda: False)
+    return installation, Path(installation.deployment.release_directory, "serve")
+
+
+@pytest.mark.parametrize("pattern", ["*/serve", ".*.complete"])
+@pytest.mark.parametrize("is_start", [False, True])
+def test_deleted_part_of_a_release_is_restored_beside_written_data(release, pattern, is_start):
+    installation, program = release
+    data = program.with_name("shop.db")
+    data.write_text("order")
+    next(program.parent.parent.glob(pattern)).unlink()
+    assert releases.has_lost_files(installation.deployment)
+
+    installation.activate() if is_start else installation.update_standby(lambda: False)
+
+    assert (program.read_text(), data.read_text()) == ("code", "order")
+    assert list(releases.list_written_files(program.parent)) == [data]
+
+
+def test_damaged_program_is_replaced_and_kept_but_only_on_a_standby(release, tmp_path):
+    installation, program = release
+    program.write_text("hotfix")
+    program.chmod(0o755)
+
+    installation.activate()
+    installation.update_standby(lambda: False)
+    assert program.read_text() == "hotfix"
+
+    installation.markers.active.unlink()
+    installation.update_standby(lambda: False)
+    assert (program.read_text(), list_kept(tmp_path)) == ("code", ["hotfix"])
+
+
+def test_file_that_the_program_may_have_written_is_never_replaced(release):
+    installation, program = release
+    program.write_text("order")
+    next(program.parent.parent.glob(".*.complete")).unlink()
+
+    installation.update_standby(lambda: False)
+    assert program.read_text() == "order"

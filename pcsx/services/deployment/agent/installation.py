@@ -7,8 +7,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 
+from pcsx.errors import Failed
 from pcsx.files.deployed import mark_program
 from pcsx.files.store import FileStore, MissingObject
 from pcsx.services.compose.agent.inputs import StackInputs
@@ -125,6 +127,8 @@ class Installation:
         self._pull_images()
         with self._store.locked(f"app-{self.deployment.app}"):
             self.markers.active.touch()
+            with suppress(Failed, OSError):  # the program may not need what is missing
+                releases.repair_release(self._store, self.deployment, is_standby=False)
             return self._put_in_place()
 
     def update_standby(self, is_running: Callable[[], bool]) -> bool:
@@ -134,7 +138,8 @@ class Installation:
         with self._store.locked(f"app-{self.deployment.app}"):
             if is_running() or self.markers.active.exists():
                 return False
-            return self._put_in_place()
+            is_repaired = releases.repair_release(self._store, self.deployment, is_standby=True)
+            return self._put_in_place() or is_repaired
 
     def _put_in_place(self) -> bool:
         changes = self.files.change_count

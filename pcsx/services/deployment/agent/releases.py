@@ -1,11 +1,12 @@
 """The unpacked releases of an application, each in a directory of its own.
 
-A *stamp* beside the directory says that it is complete. All its files have the stamp's time, so a
-file with another time has been written since.
+A *stamp* beside the directory says that it is complete, and lists its entries. All its files have
+the stamp's time, so a file with another time has been written since.
 """
 
 from __future__ import annotations
 
+import filecmp
 import os
 import shutil
 import stat
@@ -15,6 +16,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+from pcsx.files.local_files import REPLACED_ROOT, keep_copy
 from pcsx.files.store import UNUSED_S, FileStore, require_space
 from pcsx.services.deployment import config
 from pcsx.services.deployment.agent.accounts import find_group
@@ -23,6 +25,8 @@ from pcsx.system.files import sync, sync_file_system
 
 CURRENT: Final = "current"
 """The link to the release in use, for units, web servers and administrators."""
+_QUICK_STAMP_BYTES: Final = 200_000
+"""Clients wait during a start, so it checks only a release with up to a few thousand entries."""
 
 
 def _stamp_of(directory: Path) -> Path:
@@ -39,30 +43,120 @@ def unpack_release(store: FileStore, deployment: Deployment) -> None:
     if is_unpacked(deployment):
         return
 
+    with store.locked(f"releases-{deployment.app}"):
+        if not is_unpacked(deployment):
+            _unpack(store, deployment, is_standby=False)
+
+
+def repair_release(store: FileStore, deployment: Deployment, *, is_standby: bool) -> bool:
+    """Restore what is missing, and on a standby what was changed. Return whether anything was."""
+    if not deployment.release:
+        return False
+
+    with store.locked(f"releases-{deployment.app}"):
+        is_damaged = _is_damaged(deployment, is_standby=is_standby)
+        if is_damaged:
+            _unpack(store, deployment, is_standby=is_standby)
+    return is_damaged
+
+
+def has_lost_files(deployment: Deployment) -> bool:
+    """This is quick, so it may miss a file of a large release."""
+    if not deployment.release:
+        return False
+    return not is_unpacked(deployment) or _is_damaged(deployment, is_standby=False)
+
+
+def _is_damaged(deployment: Deployment, *, is_standby: bool) -> bool:
+    directory = deployment.release_directory
+    stamp = _stamp_of(Path(directory))
+    unpacked = stamp.stat()
+    if not is_standby and unpacked.st_size > _QUICK_STAMP_BYTES:
+        return False
+
+    for name in os.fsdecode(stamp.read_bytes()).split("\0"):
+        try:
+            status = os.lstat(f"{directory}/{name}")
+        except (FileNotFoundError, NotADirectoryError):
+            return True
+
+        is_changed = status.st_mtime != unpacked.st_mtime
+        if is_standby and is_changed and _is_replaceable(deployment, status):
+            return True
+    return False
+
+
+def _is_replaceable(deployment: Deployment, status: os.stat_result) -> bool:
+    """A file that the program itself may have changed, such as a shipped database, is its data."""
+    if not stat.S_ISREG(status.st_mode):
+        return False
+    if deployment.user in ("", "root"):
+        return bool(status.st_mode & stat.S_IXUSR)
+    return status.st_uid == os.geteuid() and not status.st_mode & 0o022
+
+
+def _unpack(store: FileStore, deployment: Deployment, *, is_standby: bool) -> None:
     from pcsx.files.unpacking import unpack  # a usual start must not wait for tarfile
 
+    store.verify(deployment.release)
     directory = Path(deployment.release_directory)
-    with store.locked(f"releases-{deployment.app}"):
-        if is_unpacked(deployment):
-            return
+    staging = directory.with_name(f".{directory.name}.partial")
+    shutil.rmtree(staging, ignore_errors=True)
+    _create_directories(staging)
 
-        store.verify(deployment.release)
-        staging = directory.with_name(f".{directory.name}.partial")
-        shutil.rmtree(staging, ignore_errors=True)
-        _create_directories(staging)
+    mtime_s = int(time.time()) - 1  # any later write changes it
+    if is_unpacked(deployment):
+        mtime_s = int(_stamp_of(directory).stat().st_mtime)
 
-        mtime_s = int(time.time()) - 1  # any later write changes it
-        with store.open(deployment.release) as release:
-            require_space(staging, release.seek(0, os.SEEK_END))
-            release.seek(0)
-            unpack(release, staging, gid=find_group(deployment), mtime_s=mtime_s)
+    with store.open(deployment.release) as release:
+        require_space(staging, release.seek(0, os.SEEK_END))
+        release.seek(0)
+        unpack(release, staging, gid=find_group(deployment), mtime_s=mtime_s)
 
+    names = list(_list_entries(str(staging)))
+    if directory.is_dir():
+        sync_file_system(staging)
+        _move_in(deployment, staging, directory, is_standby=is_standby)
+        # What an administrator has replaced with a link must not be repaired again and again.
+        names = [name for name in names if os.path.lexists(directory / name)]
+        _write_stamp(directory, names, mtime_s)
+        shutil.rmtree(staging)
+    else:
         # The stamp counts only with the directory, so the rename completes both.
-        _stamp_of(directory).touch()
-        os.utime(_stamp_of(directory), (mtime_s, mtime_s))
+        _write_stamp(directory, names, mtime_s)
         sync_file_system(staging)
         staging.rename(directory)
-        sync(directory.parent)
+    sync(directory.parent)
+
+
+def _list_entries(directory: str) -> Iterator[str]:
+    for top, directories, files in os.walk(directory):
+        yield from (f"{top}/{name}"[len(directory) + 1 :] for name in (*directories, *files))
+
+
+def _write_stamp(directory: Path, names: list[str], mtime_s: int) -> None:
+    temporary = directory.with_name(f".{directory.name}.entries")
+    temporary.write_bytes(os.fsencode("\0".join(names)))
+    os.utime(temporary, (mtime_s, mtime_s))
+    temporary.rename(_stamp_of(directory))
+
+
+def _move_in(deployment: Deployment, source: Path, target: Path, *, is_standby: bool) -> None:
+    """Repair *target* entry by entry, because it may also hold what the program has written."""
+    if not os.path.lexists(target):
+        source.rename(target)
+    elif source.is_symlink() or target.is_symlink():
+        return
+    elif source.is_dir() and target.is_dir():
+        for entry in list(source.iterdir()):
+            _move_in(deployment, entry, target / entry.name, is_standby=is_standby)
+    elif filecmp.cmp(source, target, shallow=False):
+        mtime_s = source.stat().st_mtime
+        os.utime(target, (mtime_s, mtime_s), follow_symlinks=False)
+    elif is_standby and _is_replaceable(deployment, target.lstat()):
+        keep_copy(str(target), REPLACED_ROOT)
+        target.unlink()
+        source.rename(target)
 
 
 def _create_directories(directory: Path) -> None:

@@ -83,6 +83,7 @@ class DeploymentKeeper:
         self._seen: tuple[str, list[str]] = ("", [])
         """The configuration's version and the online nodes, at the last pass."""
         self._due_s = 0.0
+        self._prepared: list[Deployment] = []
         self._logged: dict[str, str] = {}
         """The last fault of each subject."""
 
@@ -90,7 +91,7 @@ class DeploymentKeeper:
         """Make a pass if anything has changed, and return the seconds until the next is due."""
         peers = FilePeers()
         seen = (peers.config_version, peers.online)
-        if seen != self._seen or time.monotonic() >= self._due_s:
+        if seen != self._seen or time.monotonic() >= self._due_s or self._has_lost_files():
             # An outdated configuration would have this node delete what it needs.
             text = client.call(GetCib(bare=True, fresh=True))["cib"]
             is_complete = self._make_pass(text, peers)
@@ -99,8 +100,17 @@ class DeploymentKeeper:
             self._due_s = time.monotonic() + (INTERVAL_S if is_complete else RETRY_S)
         return max(0.0, self._due_s - time.monotonic())
 
+    def _has_lost_files(self) -> bool:
+        """Until that is repaired, the readiness checks keep the application from this node."""
+        standbys = (item for item in self._prepared if not Markers(item.app).active.exists())
+        with suppress(OSError):  # the next pass reports it
+            return any(map(releases.has_lost_files, standbys))
+        return False
+
     def _make_pass(self, text: str, peers: FilePeers) -> bool:
         """Return whether nothing is left to do."""
+        self._prepared = []
+
         # Most clusters have neither, and parsing a large configuration could delay a failover.
         if not (f'type="{AGENT.type}"' in text or SECRETS_SET in text):
             nothing = ResourceIndex.from_elements(())
@@ -173,6 +183,7 @@ class DeploymentKeeper:
             raise
 
         markers.fault.unlink(missing_ok=True)
+        self._prepared.append(deployment)
         if has_changed or not was_prepared:
             with Client() as client:
                 client.call(CheckReadiness())
