@@ -6,9 +6,11 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from pcsx.common.file_access import GREETING
+from pcsx.daemon.requests.table import TABLE
+from pcsx.daemon.rights import WRITE
 from pcsx.errors import Failed
 from pcsx.files.channel import Channel, ConnectionLost
-from pcsx.protocol import HEADER
+from pcsx.protocol import HEADER, FileAccess
 
 
 def connect(callers_key=b"key"):
@@ -63,3 +65,8 @@ def test_stream_that_is_cut_short_is_an_error():
 
     with caller, pytest.raises(ConnectionLost):
         list(caller.receive_stream())
+
+
+def test_only_those_who_may_change_everything_get_the_key():
+    _, right = TABLE[FileAccess]
+    assert right is WRITE

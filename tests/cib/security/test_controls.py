@@ -90,6 +90,7 @@ def test_database_settings_need_write_access_to_the_whole_resource(resource):
         ("app", "user"),
         ("app", "env_file"),
         ("job", "command"),
+        ("deployment", "migrate_command"),
         ("move-address", "via"),
     ],
 )

@@ -74,3 +74,13 @@ def test_election_does_not_fail_a_migration(cluster):
     cluster.elections = 2
     cluster.start(1)
     assert (len(cluster.runs), cluster.record) == (1, "1:done:n1")
+
+
+def test_node_that_loses_the_claim_does_not_migrate(cluster, monkeypatch):
+    def claim_elsewhere(_deployment):
+        cluster.record = "1:started:n2"
+
+    monkeypatch.setattr(migration, "_copy_data", claim_elsewhere)
+    with pytest.raises(Failed, match="interrupted on n2"):
+        cluster.start(1)
+    assert not cluster.runs
