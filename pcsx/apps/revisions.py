@@ -37,6 +37,8 @@ class RevisionTrial(TypedDict):
     """The ids of the service's failures from before."""
     start: NotRequired[str]
     """The id of the program's last start, if the revision may only be reloaded."""
+    has_probation: NotRequired[bool]
+    """Whether a rollback is harmless even after clients have used the revision."""
 
 
 class Revision(NamedTuple):
@@ -50,6 +52,12 @@ class Revision(NamedTuple):
     trial: RevisionTrial | None = None
     failure: str = ""
     """Why its trial has failed."""
+    declared: Values | None = None
+    """The values of the last file or recipe, if other commands have overridden some since."""
+
+    @property
+    def declared_values(self) -> Values:
+        return self.values if self.declared is None else self.declared
 
 
 class ServiceHistory(NamedTuple):
@@ -72,6 +80,7 @@ class _RevisionJson(TypedDict):
     detected: dict[str, PlainValue]
     trial: NotRequired[RevisionTrial]
     failure: NotRequired[str]
+    declared: NotRequired[dict[str, PlainValue]]
 
 
 class _HistoryJson(_Format):
@@ -106,6 +115,7 @@ def read_history(configured: ResourceIndex, id: str) -> ServiceHistory | None:
             detected=_parse_values(entry["detected"]),
             trial=entry.get("trial"),
             failure=entry.get("failure", ""),
+            declared=_parse_values(entry["declared"]) if "declared" in entry else None,
         )
         for entry in stored["revisions"]
     ]
@@ -149,6 +159,8 @@ def _encode(revision: Revision) -> _RevisionJson:
         encoded["trial"] = revision.trial
     if revision.failure:
         encoded["failure"] = revision.failure
+    if revision.declared_values != revision.values:
+        encoded["declared"] = to_plain(revision.declared_values)
     return encoded
 
 

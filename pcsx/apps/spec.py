@@ -157,6 +157,8 @@ class ServiceSpec(RecipeSpec):
 
     irreversible_keys: ClassVar[tuple[str, ...]] = ()
     """The keys that a rollback does not turn back."""
+    local_keys: ClassVar[tuple[str, ...]] = ()
+    """The keys that name files which a command reads, and sends to the nodes."""
 
     id: str = key("the prefix of all resource ids")
 
@@ -177,6 +179,10 @@ class ServiceSpec(RecipeSpec):
 
     def can_return_to(self, previous: Self) -> bool:
         """Return whether the cluster may roll this back to *previous* unasked, if it fails."""
+        return False
+
+    def can_return_after_use(self, previous: Self) -> bool:
+        """Return whether that is harmless even after clients have written to the service."""
         return False
 
     def is_reloaded_after(self, previous: Self) -> bool:

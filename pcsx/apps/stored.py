@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from itertools import pairwise
 
 from pcsx.apps.configured import ResourceIndex, agent_of, list_ids, walk_resources
 from pcsx.apps.keys import Table, Value, Values, text_of
@@ -70,6 +69,7 @@ class StoredService:
             values=self.with_texts(self.running.values, manual),
             detected=detected,
             trial=None,
+            declared=self.running.declared_values,
         )
         spec = self.load(running)
 
@@ -117,20 +117,26 @@ class StoredService:
         kept = {name: self.manual[name] for name in names if wanted.get(name) == stored.get(name)}
         return kept, [name for name in names if name not in kept]
 
-    def list_reverted(self, values: Values) -> list[str]:
-        """Return the keys that `app set` has changed since the last `apply`, and *values* reset."""
-        wanted = _list_texts(values)
-        names: set[str] = set()
-        for older, newer in pairwise(self.revisions):
-            before = _list_texts(older.values)
-            after = _list_texts(newer.values)
-            if newer.cause == "apply":
-                names.clear()
-            elif newer.cause == "set":
-                names.update(name for name in before | after if before.get(name) != after.get(name))
+    def find_declared(self, values: Values) -> Values:
+        """Return what was declared when the service last had *values*, as for a rollback."""
+        for revision in (self.running, *reversed(self.revisions)):
+            if _list_texts(revision.values) == _list_texts(values):
+                return revision.declared_values
+        return values
 
-        present = _list_texts(self.revisions[-1].values)
-        return sorted(name for name in names if wanted.get(name) != present.get(name))
+    def allows_probation(self, new: Revision) -> bool:
+        """Return whether the cluster may roll back the *new* revision even after it has passed."""
+        assert new.trial is not None
+        fallback = self.running
+        for revision in self.revisions:
+            # After a rollback, the fallback is the revision that an administrator has rejected.
+            is_same = (revision.values, revision.detected) == (new.values, new.detected)
+            if is_same and not revision.failure:
+                return False
+            if revision.number == new.trial["fallback"]:
+                fallback = revision
+
+        return self.load(new).can_return_after_use(self.load(fallback))
 
     def list_revisions_before(self, values: Values, now: str) -> list[Revision]:
         """Return the revisions to keep before a new one with *values*."""

@@ -5,12 +5,15 @@ once its id is in the meta attribute `PASSED_TRIALS`, or the revision has been r
 
 A program that cannot load its new files usually keeps running with the old ones. So a revision that
 was only reloaded passes *provisionally*, and its trial resumes at the program's next start.
+
+Some programs crash only under load. So a revision that has passed stays on *probation* for a while,
+if a rollback cannot harm its data. Only a crash loop counts then.
 """
 
 from __future__ import annotations
 
 import zlib
-from collections.abc import Iterator
+from collections.abc import Callable, Collection, Iterator
 from contextlib import suppress
 from enum import Enum, auto
 from typing import Final, NamedTuple
@@ -24,10 +27,13 @@ from pcsx.errors import Failed
 from pcsx.pe.model import FailedOperation, Primitive, Role, WorkingSet
 from pcsx.pe.transition import REPORTED
 
+PROBATION_S: Final = 600
+CRASH_LOOP_FAILURES: Final = 3
+
 _PASSED_MAX: Final = 10
 """The ids of earlier trials stay, so that an undo does not begin one again."""
-_PROVISIONAL: Final = ":reloaded"
-"""The suffix of an id that has passed provisionally."""
+_PROVISIONAL: Final = "reloaded"
+"""This follows an id and a colon if it has passed provisionally. For a probation, the time does."""
 
 
 class OpenTrial(NamedTuple):
@@ -37,6 +43,11 @@ class OpenTrial(NamedTuple):
     number: int
     trial: RevisionTrial
     is_provisional: bool = False
+    passed_s: int = 0
+    """When its probation began, in seconds since the epoch."""
+
+    def is_expired(self, now_s: float) -> bool:
+        return bool(self.passed_s) and abs(now_s - self.passed_s) > PROBATION_S
 
     def awaits_start(self, cib: Cib) -> bool:
         """Return whether the program is still the process from before this revision."""
@@ -53,11 +64,11 @@ def identify_start(cib: Cib, app: str) -> str:
 def find_trial(index: ResourceIndex, app: str) -> OpenTrial | None:
     """Return the trial of *app* that has no verdict yet."""
     trial = find_watched_trial(index, app)
-    return None if trial is None or trial.is_provisional else trial
+    return None if trial is None or trial.is_provisional or trial.passed_s else trial
 
 
 def find_watched_trial(index: ResourceIndex, app: str) -> OpenTrial | None:
-    """Return that, or one that has passed provisionally."""
+    """Return that, or one that has passed provisionally or on probation."""
     meta = index.meta(app)
     if '"trial":{' not in meta.get(REVISIONS, ""):  # much faster than parsing it
         return None
@@ -65,23 +76,40 @@ def find_watched_trial(index: ResourceIndex, app: str) -> OpenTrial | None:
     with suppress(Failed):  # the commands that need the revisions report their damage
         if history := read_history(index, app):
             newest = history.revisions[-1]
-            passed = meta.get(PASSED_TRIALS, "").split()
-            if newest.trial and newest.trial["id"] not in passed:
-                is_provisional = newest.trial["id"] + _PROVISIONAL in passed
-                return OpenTrial(app, newest.number, newest.trial, is_provisional)
+            if newest.trial:
+                trial = OpenTrial(app, newest.number, newest.trial)
+                return _apply_passes(trial, meta.get(PASSED_TRIALS, "").split())
     return None
 
 
-def list_trials(index: ResourceIndex) -> list[OpenTrial]:
+def _apply_passes(trial: OpenTrial, passes: list[str]) -> OpenTrial | None:
+    for entry in reversed(passes):
+        id, _, state = entry.partition(":")
+        if id != trial.trial["id"]:
+            continue
+        if state == _PROVISIONAL:
+            return trial._replace(is_provisional=True)
+        return trial._replace(passed_s=int(state)) if state.isdecimal() else None
+    return trial
+
+
+def list_trials(index: ResourceIndex, now_s: float) -> list[OpenTrial]:
     trials = (find_watched_trial(index, resource.id) for resource in index.list_resources())
-    return [trial for trial in trials if trial]
+    return [trial for trial in trials if trial and not trial.is_expired(now_s)]
 
 
-def add_passed(index: ResourceIndex, trial: OpenTrial, *, is_provisional: bool = False) -> str:
+def add_passed(
+    index: ResourceIndex, trial: OpenTrial, now_s: float, *, is_provisional: bool = False
+) -> str:
     """Return the value of `PASSED_TRIALS` that ends *trial*."""
-    id = trial.trial["id"] + (_PROVISIONAL if is_provisional else "")
-    ids = [*index.meta(trial.app).get(PASSED_TRIALS, "").split(), id]
-    return " ".join(ids[-_PASSED_MAX:])
+    entry = trial.trial["id"]
+    if is_provisional:
+        entry += f":{_PROVISIONAL}"
+    elif trial.trial.get("has_probation"):
+        entry += f":{int(now_s)}"
+
+    entries = [*index.meta(trial.app).get(PASSED_TRIALS, "").split(), entry]
+    return " ".join(entries[-_PASSED_MAX:])
 
 
 class Health(Enum):
@@ -120,7 +148,7 @@ def _list_members(work: WorkingSet, app: str) -> list[Primitive]:
 def assess(work: WorkingSet, app: str, known_failures: list[str], *, is_busy: bool) -> TrialVerdict:
     """Return how *app* is doing. It *is_busy* while the cluster has actions left for it."""
     members = _list_members(work, app)
-    if not members or any(not rsc.managed or rsc.target_role is Role.STOPPED for rsc in members):
+    if _is_dormant(members):
         return TrialVerdict(Health.DORMANT)
 
     is_up = all(member.active and not member.failed for member in members)
@@ -136,7 +164,46 @@ def assess(work: WorkingSet, app: str, known_failures: list[str], *, is_busy: bo
     return _assess_checks(work, members)
 
 
-def _list_new_failures(work: WorkingSet, app: str, known: list[str]) -> Iterator[FailedOperation]:
+class CrashCounter:
+    """Counts the failures of the program of *app* during a probation, from the state *work* on."""
+
+    def __init__(self, work: WorkingSet, app: str) -> None:
+        self._app = app
+        self._seen = set(list_failure_ids(work, app))
+        self._count = 0
+        self._reason = ""
+
+    def find_crash_loop(self, work: WorkingSet, is_busy: Callable[[], bool]) -> str:
+        """Return why the revision has to be rolled back, or ""."""
+        failures = list(_list_new_failures(work, self._app, self._seen))
+        self._seen.update(map(_identify, failures))
+
+        # The program may fail only because its database is failing over.
+        if any(node.unclean or not node.online for node in work.nodes if not node.is_remote):
+            self._count = 0
+            return ""
+
+        for failure in failures:
+            if failure.rsc.base_id == f"{self._app}-server":
+                self._count += 1
+                self._reason = f"it kept failing after its start, and {_describe(failure)}"
+
+        members = _list_members(work, self._app)
+        if not self._count or _is_dormant(members):
+            return ""
+
+        # A fast loop can use up all nodes before each of its failures has been seen.
+        is_down = not all(member.active for member in members) and not is_busy()
+        return self._reason if is_down or self._count >= CRASH_LOOP_FAILURES else ""
+
+
+def _is_dormant(members: list[Primitive]) -> bool:
+    return not members or any(not rsc.managed or rsc.target_role is Role.STOPPED for rsc in members)
+
+
+def _list_new_failures(
+    work: WorkingSet, app: str, known: Collection[str]
+) -> Iterator[FailedOperation]:
     for failure in sorted(_list_failures(work, app), key=lambda item: item.operation.changed_s):
         # A stop was that of the previous revision.
         is_relevant = failure.operation.task != "stop" and not failure.hidden_probe

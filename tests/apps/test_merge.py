@@ -202,3 +202,64 @@ def test_plan_changes_nothing_and_says_whether_there_is_a_change(shell: Shell):
 
     ran = apply(shell, OTHER_PORT, "--plan")
     assert (ran.status, shell.cib) == (2, before) and "8081" in ran.out
+
+
+def export(shell: Shell) -> str:
+    return shell("app export shop").out
+
+
+def test_value_from_set_stays_while_the_file_leaves_it_alone(shell: Shell):
+    must_apply(shell, SHOP)
+    shell.must("app set shop port=8081 user=")
+    before = shell.cib
+
+    assert "kept the manual change to user of shop and port of shop" in must_apply(shell, SHOP).err
+    assert shell.cib == before
+
+    # More revisions than are stored, so that the history cannot tell.
+    for version in range(11):
+        must_apply(shell, SHOP.replace("/opt/shop/", f"/opt/{version}/"))
+    shell.must("app rollback shop")
+    must_apply(shell, SHOP)
+    assert "8081" in export(shell) and "user" not in export(shell)
+    assert command_of(shell) == "/opt/shop/bin/serve"
+
+    must_apply(shell, SHOP, "--overwrite")
+    assert "manual" not in must_apply(shell, SHOP).err and export(shell) == SHOP
+
+
+def test_value_from_set_conflicts_with_a_new_one_until_the_file_adopts_it(shell: Shell):
+    must_apply(shell, SHOP)
+    shell.must("app set shop port=8081")
+    assert "port of shop conflicts" in refuse(shell, SHOP.replace("8080", "8082"))
+
+    must_apply(shell, SHOP.replace("8080", "8081"))
+    must_apply(shell, SHOP)
+    assert export(shell) == SHOP
+
+
+def test_entries_of_a_table_are_merged_one_by_one(shell: Shell):
+    must_apply(shell, SHOP + 'env = { A = "1" }\n')
+    shell.must("app set shop env.X=urgent")
+
+    must_apply(shell, SHOP + 'env = { A = "2" }\n')
+    assert 'A = "2", X = "urgent"' in export(shell)
+
+
+def test_release_from_set_is_neither_lost_nor_hides_a_new_build(shell: Shell, tmp_path):
+    for name in ("build", "hotfix"):
+        (tmp_path / name).write_text(name)
+    text = f'[app.shop]\ncommand = "/opt/serve"\nrelease = "{tmp_path}/build"\n'
+    must_apply(shell, text)
+    shell.must(f"app set shop release={tmp_path}/hotfix")
+
+    assert "release of shop conflicts" in refuse(shell, text)
+
+
+def test_rollback_is_no_manual_change(shell: Shell):
+    must_apply(shell, SHOP)
+    must_apply(shell, OTHER_PORT)
+    shell.must("app rollback shop")
+
+    must_apply(shell, OTHER_PORT)
+    assert export(shell) == OTHER_PORT

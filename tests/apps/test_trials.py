@@ -1,23 +1,41 @@
 """Which states of an application pass its trial, which fail it, and where a failure leads."""
 
+from dataclasses import replace
 from datetime import UTC, datetime
+from types import SimpleNamespace
 
 import pytest
 
 from pcsx.apps.configured import ResourceIndex
-from pcsx.apps.revisions import read_history, write_history
-from pcsx.apps.trials import Health, add_passed, assess, find_trial, list_failure_ids, list_trials
+from pcsx.apps.revisions import Revision, read_history, write_history
+from pcsx.apps.stored import find_service
+from pcsx.apps.trials import (
+    PROBATION_S,
+    CrashCounter,
+    Health,
+    OpenTrial,
+    add_passed,
+    assess,
+    find_trial,
+    list_failure_ids,
+    list_trials,
+)
 from pcsx.cib.document import Cib
 from pcsx.cib.editable import seal, unseal
 from pcsx.cib.properties.options import PASSED_TRIALS
 from pcsx.cib.resources.health_checks import FAILS, HOLDS, configured
 from pcsx.pe.read.working_set import working_set
+from pcsx.services.app.build import AppSpec
+from pcsx.services.deployment.server import trials as server
 from pcsx.shell.core.run import Run
 from pcsx.shell.services.app.failed_trial import roll_back
+from pcsx.shell.services.recipes.trials import TrialStarter
 from pcsx.shell.sources.file import FileSource
 from tests.apps.file_support import SHOP, command_of, must_apply
 
 STARTED = ("start", 0)
+CRASHED = ("start", 1)
+NOW = 1_800_000_000
 
 
 @pytest.fixture
@@ -26,13 +44,15 @@ def state(shell):
     must_apply(shell, SHOP)
     (check,) = configured(shell.cib)
 
-    def build(ip=STARTED, server=STARTED, result=HOLDS, is_online=True, meta=""):
+    def build(
+        ip=STARTED, server=STARTED, result=HOLDS, is_online=True, meta="", at=100, has_n2=False
+    ):
         if meta:
             shell.must(f"resource meta shop {meta}")
         history = "".join(
             f'<lrm_resource id="{id}" class="ocf" provider="pcsx" type="{type_}">'
             f'<lrm_rsc_op id="{id}_last_0" operation="{task}" call-id="1" rc-code="{code}" '
-            f'op-status="0" interval="0" last-rc-change="100" transition-key="1:1:0:x"/>'
+            f'op-status="0" interval="0" last-rc-change="{at}" transition-key="1:1:0:x"/>'
             "</lrm_resource>"
             for id, type_, (task, code) in (
                 ("shop-ip", "virtual-ip", ip),
@@ -48,7 +68,8 @@ def state(shell):
             f'<lrm id="1"><lrm_resources>{history}</lrm_resources></lrm></node_state></status>'
         )
         text = shell.path.read_text().replace("<status/>", status)
-        text = text.replace("<nodes/>", '<nodes><node id="1" uname="n1"/></nodes>')
+        if not has_n2:  # it is offline
+            text = text.replace('<node id="2" uname="n2"/>', "")
         return working_set(Cib.from_bytes(text.encode()), datetime.now(UTC))
 
     return build
@@ -97,18 +118,20 @@ def on_trial(shell):
 
 
 def test_trial_is_over_once_it_has_passed(on_trial):
-    on_trial.set_meta("shop", PASSED_TRIALS, add_passed(on_trial, find_trial(on_trial, "shop")))
+    on_trial.set_meta(
+        "shop", PASSED_TRIALS, add_passed(on_trial, find_trial(on_trial, "shop"), NOW)
+    )
     assert find_trial(on_trial, "shop") is None
 
 
 def test_reloaded_revision_has_a_verdict_but_is_still_watched(on_trial):
     trial = find_trial(on_trial, "shop")
-    on_trial.set_meta("shop", PASSED_TRIALS, add_passed(on_trial, trial, is_provisional=True))
+    on_trial.set_meta("shop", PASSED_TRIALS, add_passed(on_trial, trial, NOW, is_provisional=True))
     assert find_trial(on_trial, "shop") is None
-    assert list_trials(on_trial) == [trial._replace(is_provisional=True)]
+    assert list_trials(on_trial, NOW) == [trial._replace(is_provisional=True)]
 
-    on_trial.set_meta("shop", PASSED_TRIALS, add_passed(on_trial, trial))
-    assert not list_trials(on_trial)
+    on_trial.set_meta("shop", PASSED_TRIALS, add_passed(on_trial, trial, NOW))
+    assert not list_trials(on_trial, NOW)
 
 
 def test_only_the_current_trial_is_rolled_back(shell, on_trial):
@@ -123,3 +146,83 @@ def test_only_the_current_trial_is_rolled_back(shell, on_trial):
     # The failed revision is no place to go back to.
     shell.must("app rollback shop")
     assert "shop-2" in command_of(shell) and "rolled back" not in shell("status").out
+
+
+def test_probation_keeps_no_command_waiting_and_expires(on_trial):
+    trial = find_trial(on_trial, "shop")
+    trial.trial["has_probation"] = True
+    on_trial.set_meta("shop", PASSED_TRIALS, add_passed(on_trial, trial, NOW))
+
+    assert find_trial(on_trial, "shop") is None
+    assert [trial.passed_s for trial in list_trials(on_trial, NOW + 20)] == [NOW]
+    assert not list_trials(on_trial, NOW + PROBATION_S + 1)
+
+
+@pytest.mark.parametrize(
+    ("times", "facts", "is_busy", "is_loop"),
+    [
+        ([1, 2, 3], {}, True, True),
+        ([0, 1, 2, 2], {}, True, False),
+        ([1, 2, 3], {"has_n2": True}, True, False),
+        ([1, 2, 3], {"meta": "maintenance=true"}, True, False),
+        ([1, 2, 3], {"server": STARTED, "ip": CRASHED}, True, False),
+        ([1], {"ip": ("stop", 0)}, False, True),
+        ([1], {"ip": ("stop", 0)}, True, False),
+    ],
+)
+def test_only_a_crash_loop_ends_a_probation(state, times, facts, is_busy, is_loop):
+    crashes = CrashCounter(state(server=CRASHED, at=100), "shop")
+    for time in times:
+        work = state(**{"server": CRASHED, **facts}, at=100 + time)
+        reason = crashes.find_crash_loop(work, lambda: is_busy)
+    assert bool(reason) is is_loop
+
+
+@pytest.mark.parametrize(
+    ("command", "detected", "is_allowed"),
+    [
+        ("/opt/shop-4/bin/serve", {}, True),
+        ("/opt/shop-4/bin/serve", {"migration": 1}, False),
+        ("/opt/shop-2/bin/serve", {}, False),
+    ],
+)
+def test_neither_a_migration_nor_a_rollback_has_a_probation(
+    on_trial, command, detected, is_allowed
+):
+    service = find_service(AppSpec, "shop", on_trial)
+    last = service.running
+    new = Revision(
+        4, "", "", {**last.values, "command": command}, last.detected | detected, last.trial
+    )
+    assert service.allows_probation(new) is is_allowed
+
+
+def test_program_that_may_have_converted_its_data_has_no_probation():
+    old = AppSpec(id="shop", command="/opt/old", data=("/var/lib/shop",))
+    assert replace(old, stop_timeout="1min").can_return_after_use(old)
+    assert not replace(old, command="/opt/new").can_return_after_use(old)
+
+
+@pytest.mark.parametrize(("result", "has_trial"), [(HOLDS, True), (FAILS, False)])
+def test_change_has_a_trial_by_default_if_the_service_works(state, result, has_trial):
+    cib = state(result=result).cib.cib
+    peers = SimpleNamespace(online=["n1"])
+    shipper = SimpleNamespace(is_active=True, peers=peers, replicate=lambda _digests: {})
+
+    starter = TrialStarter(Run([]), cib, shipper)
+    trial = starter.begin("shop", ResourceIndex(unseal(cib)), 1, is_reload=False)
+    assert (trial is not None) is has_trial
+
+
+def test_watcher_rolls_back_a_failure_but_passes_no_revision_at_first_sight(state, monkeypatch):
+    verdicts = []
+    watcher = server.TrialWatcher()
+    monkeypatch.setattr(server, "_is_busy", lambda *_: False)
+    monkeypatch.setattr(server, "_record_pass", lambda *_: verdicts.append("passed"))
+    monkeypatch.setattr(watcher, "_roll_back", lambda *_: verdicts.append("rolled back"))
+
+    trial = OpenTrial("shop", 2, {"id": "t2", "fallback": 1, "failures": []})
+    for operation in (STARTED, CRASHED):
+        cib = state(server=operation).cib.cib
+        watcher._judge(None, cib, ResourceIndex(unseal(cib)), [trial])
+    assert verdicts == ["rolled back"]

@@ -185,7 +185,48 @@ def test_followed_log_continues_after_a_move(cluster: Cluster):
     until(has_new_line, 60, "the new node's line", 0.3)
 
 
+def test_wait_ignores_another_application_that_keeps_failing(cluster: Cluster):
+    text = '[app.blog]\ncommand = "/bin/sleep {}"\n[app.wiki]\ncommand = "/bin/sleep 1000"\n'
+    line = f"{PCSX} apply {PROJECT}/two.toml --wait"
+    on_first(cluster, f"{write_files({'two.toml': text.format(1001)})} && {line}")
+    cluster.pcsx("resource meta wiki-server migration-threshold=0")
+
+    kill = "while sleep 2; do systemctl kill pcsx-app-wiki-server; done"
+    for machine in cluster.lab.machines:
+        machine.run(f"systemd-run --unit=crashes sh -c '{kill}'")
+    ran = on_first(
+        cluster, f"{write_files({'two.toml': text.format(1002)})} && {line}", check=False
+    )
+    for machine in cluster.lab.machines:
+        machine.run("systemctl stop crashes")
+    cluster.pcsx("resource delete blog wiki")
+
+    assert ran.status == 0 and "wiki" not in ran.out + ran.err
+
+
 def test_data_in_the_release_blocks_the_next_one(cluster: Cluster):
     cluster.lab[fetch(cluster)["node"]].run("echo order >/opt/pcsx-releases/shop/current/shop.db")
     ran = deploy(cluster, 3, check=False)
     assert ran.status == 1 and "shop.db on" in ran.err and versions(cluster)[0] == "2"
+
+
+def test_release_that_crashes_after_its_trial_is_rolled_back(cluster: Cluster):
+    for machine in cluster.lab.machines:
+        machine.run("rm -f /opt/pcsx-releases/shop/current/shop.db")
+    on_first(cluster, write_project(SERVICE, 4))
+    apply(cluster)
+    on_first(cluster, write_project(SERVICE, "leaking"))
+    apply(cluster)
+
+    until(lambda: "it kept failing" in cluster.pcsx("app history shop").out, 120, "the rollback", 1)
+    until(lambda: versions(cluster) == ["4", "4", "4"], 120, "the old revision", 0.5)
+
+
+def test_standby_that_has_lost_the_program_takes_over(cluster: Cluster):
+    standby = find_standby(cluster)
+    cluster.lab[standby].run("rm -r /opt/pcsx-releases/shop/current/bin")
+    program = "test -x /opt/pcsx-releases/shop/current/bin/serve"
+    until(lambda: not cluster.lab[standby].run(program, check=False).status, 90, "the repair", 1)
+
+    cluster.pcsx(f"resource move shop {standby} --wait")
+    assert fetch(cluster)["node"] == standby

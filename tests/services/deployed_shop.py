@@ -33,6 +33,9 @@ print("starting with", facts["secret"], flush=True)
 if "broken" in (facts["release"], facts["file"]):
     sys.exit("this release is broken")
 
+if facts["release"] == "leaking":
+    signal.alarm(12)
+
 server = socket.create_server(("", {PORT}))
 while True:
     with server.accept()[0] as client:

@@ -22,6 +22,7 @@ from pcsx.services.job.build import JobSpec
 @dataclass(frozen=True, kw_only=True)
 class AppSpec(StackSpec, JobSpec, BackupSpec):
     recipe = "app"
+    local_keys = ("release", "files", "compose", "env_file")
 
     marks_data: bool = True
     """Release 0.7 has not marked the group's data, and its playbooks must not see a difference."""
@@ -33,6 +34,18 @@ class AppSpec(StackSpec, JobSpec, BackupSpec):
     def can_return_to(self, previous: Self) -> bool:
         # Without the volume that it has just got, the program would start on its former files.
         return {*self.directories} == {*previous.directories}
+
+    def can_return_after_use(self, previous: Self) -> bool:
+        if self.migration != previous.migration:
+            return False
+
+        # Many programs convert their data when they start, without any migration that pcsx runs.
+        return not self.listed_directories or self._program == previous._program
+
+    @property
+    def _program(self) -> tuple[object, ...]:
+        stack = (self.compose, self.stack_file_digests, self.images, self.image_digests)
+        return (self.release_digest, self.command, self.unit, stack)
 
     def recall(self, configured: ResourceIndex) -> Self:
         marks_data = not configured.has(self.id) or DATA in configured.meta(self.id)

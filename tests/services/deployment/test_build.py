@@ -92,13 +92,6 @@ def test_rollback_of_a_secret_lasts(shell):
     assert params(shell)["secrets"].endswith("111")
 
 
-def test_file_says_which_values_of_app_set_it_replaces(shell):
-    must_apply(shell, SHOP)
-    shell.must("app set shop env.WORKERS=8")
-    assert "replaces env of shop" in must_apply(shell, SHOP).err
-    assert "replaces" not in must_apply(shell, SHOP.replace('"4"', '"6"')).err
-
-
 def test_setting_one_value_reads_no_file(shell, project):
     must_apply(shell, SHOP)
     before = params(shell)

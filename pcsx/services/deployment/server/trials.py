@@ -8,10 +8,19 @@ from __future__ import annotations
 import os
 import time
 from datetime import UTC, datetime
+from functools import partial
 from typing import Final
 
 from pcsx.apps.configured import ResourceIndex
-from pcsx.apps.trials import Health, OpenTrial, add_passed, assess, list_failure_ids, list_trials
+from pcsx.apps.trials import (
+    CrashCounter,
+    Health,
+    OpenTrial,
+    add_passed,
+    assess,
+    list_failure_ids,
+    list_trials,
+)
 from pcsx.change.impact.verification import Scope
 from pcsx.cib.document import Cib
 from pcsx.cib.editable import unseal
@@ -44,6 +53,7 @@ class TrialWatcher:
         self._retry_s: dict[str, float] = {}
         self._excused: dict[str, list[str]] = {}
         """The failures that there were when a provisional trial resumed."""
+        self._crashes: dict[str, CrashCounter] = {}
 
     def step(self, client: Client) -> float:
         """Look at the trials once, and return the seconds until the next look is due."""
@@ -69,6 +79,7 @@ class TrialWatcher:
         self._lock = None
         self._working_since_s.clear()
         self._excused.clear()
+        self._crashes.clear()
 
     def _watch(self, client: Client) -> float | None:
         """Return the seconds until the next look; None if there is no trial to watch."""
@@ -82,12 +93,12 @@ class TrialWatcher:
 
         cib = Cib.from_bytes(client.call(GetCib(fresh=True))["cib"].encode())
         index = ResourceIndex(unseal(cib))
-        trials = list_trials(index)
+        trials = list_trials(index, time.time())
         due = [trial for trial in trials if not (trial.is_provisional and trial.awaits_start(cib))]
 
         if due and self._judge(client, cib, index, due):
             return POLL_S if self._working_since_s else RETRY_S
-        return IDLE_S if len(due) < len(trials) else None
+        return IDLE_S if any(trial.is_provisional or trial.passed_s for trial in trials) else None
 
     def _judge(
         self, client: Client, cib: Cib, index: ResourceIndex, trials: list[OpenTrial]
@@ -98,14 +109,21 @@ class TrialWatcher:
 
         is_watching = False
         for trial in trials:
-            is_busy = not Scope(frozenset(index.members(trial.app))).is_idle(cib, wall)
-            health, reason = assess(
-                work, trial.app, self._list_excused(work, trial), is_busy=is_busy
-            )
+            is_busy = partial(_is_busy, cib, index.members(trial.app), wall)
+            if trial.passed_s:
+                crashes = self._crashes.setdefault(trial.trial["id"], CrashCounter(work, trial.app))
+                if reason := crashes.find_crash_loop(work, is_busy):
+                    self._roll_back(trial, reason)
+                continue
+
+            excused = self._list_excused(work, trial)
+            health, reason = assess(work, trial.app, excused, is_busy=is_busy())
             is_watching |= health is not Health.DORMANT
 
             if self._has_passed(trial, health):
-                passed = add_passed(index, trial, is_provisional=trial.awaits_start(cib))
+                passed = add_passed(
+                    index, trial, time.time(), is_provisional=trial.awaits_start(cib)
+                )
                 _record_pass(client, trial, passed)
                 del self._working_since_s[trial.trial["id"]]
             elif health is Health.FAILED:
@@ -149,11 +167,15 @@ class TrialWatcher:
             self._retry_s[id] = time.monotonic() + RETRY_S
 
 
+def _is_busy(cib: Cib, members: list[str], wall: datetime) -> bool:
+    return not Scope(frozenset(members)).is_idle(cib, wall)
+
+
 def _has_trials(client: Client) -> bool:
     text = client.call(GetCib(bare=True, fresh=True))["cib"]
     # Parsing a large configuration after each change could delay a failover.
     return "trial" in text and bool(
-        list_trials(ResourceIndex(unseal(Cib.from_bytes(text.encode()))))
+        list_trials(ResourceIndex(unseal(Cib.from_bytes(text.encode()))), time.time())
     )
 
 

@@ -100,6 +100,7 @@ def set_values(run: Run, words: list[str]) -> None:
 
     `pcsx recipe show app` lists the keys, and `env.NAME=VALUE` sets one entry of a table. The
     cluster rolls an application back unless it then starts, stays up and passes its health check.
+    `pcsx apply` keeps these values, unless you add --overwrite.
 
     \b
     Example: as root
@@ -119,7 +120,9 @@ def set_values(run: Run, words: list[str]) -> None:
     present = service.running.values
     values = with_secrets_of(present, service.with_texts(present, texts))
     resolved = change.read_inputs(recipe, values, service, rereads=texts)
-    change.update(recipe, service, values, resolved, "set")
+    change.update(
+        recipe, service, values, resolved, "set", declared=service.running.declared_values
+    )
     _commit(change)
 
 

@@ -79,6 +79,7 @@ def _restore(
     *earlier, failed = service.revisions
     now = f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}"
     restored = Revision(failed.number + 1, now, f"rollback to {number}", values, target.detected)
+    restored = restored._replace(declared=target.declared)
     revisions = [*earlier, failed._replace(failure=failure), restored]
     write_history(configured, ServiceHistory(spec.recipe, service.id, revisions))
     return merge.obsolete

@@ -169,6 +169,8 @@ class ServiceChange:
         values: Values,
         detected: Values,
         cause: str,
+        *,
+        declared: Values | None = None,
     ) -> None:
         """Give *service* the next revision, unless that would be the same."""
         manual = ManualChanges.OVERWRITE if self._run.flag("overwrite") else ManualChanges.KEEP
@@ -176,7 +178,7 @@ class ServiceChange:
             recipe, {**values, "id": service.id}, service, manual, detected=detected
         )
         if planned.merge.has_changed or not service.has_values(values):
-            self.store(planned, values, cause)
+            self.store(planned, values, cause, declared=declared)
 
     def _merge(self, planned: PlannedService) -> PlannedService:
         merge = planned.merge
@@ -184,13 +186,21 @@ class ServiceChange:
         planned.findings += describe_manual_changes(merge.kept, merge.conflicts)
 
         self._planned.append(planned)
-        self._run.wanted.names.update(list_ids(planned.elements), planned.spec.dependencies)
         return planned
 
     def store(
-        self, planned: PlannedService, values: Values, cause: str, *, has_trial: bool = True
+        self,
+        planned: PlannedService,
+        values: Values,
+        cause: str,
+        *,
+        has_trial: bool = True,
+        declared: Values | None = None,
     ) -> None:
-        """Store the user's *values* as the newest revision of *planned*, unless that is a shape."""
+        """Store the user's *values* as the newest revision of *planned*, unless that is a shape.
+
+        *declared* is the base for the next file's merge; by default, the one that they had before.
+        """
         if not isinstance(planned.spec, ServiceSpec):
             return
         if self._would_disclose_revisions:
@@ -208,8 +218,14 @@ class ServiceChange:
         number = revisions[-1].number + 1 if revisions else 1
         if has_trial and revisions and planned.previous:
             planned.trial = self._begin_trial(planned, planned.previous, revisions[-1].number)
+        if declared is None and planned.previous:
+            declared = planned.previous.find_declared(values)
 
-        revisions.append(Revision(number, now, cause, values, planned.detected, planned.trial))
+        revision = Revision(number, now, cause, values, planned.detected, planned.trial)
+        if planned.trial and planned.previous and planned.previous.allows_probation(revision):
+            planned.trial["has_probation"] = True
+
+        revisions.append(revision._replace(declared=declared))
         write_history(self.configured, ServiceHistory(planned.recipe.name, id, revisions))
         self.configured.remove_meta(id, ROLLED_BACK)
 
@@ -298,6 +314,8 @@ class ServiceChange:
         """Finish the session's configuration, after the last service."""
         session = self._session
         self.configured.generate_ids()
+        for planned in self._affected:
+            self._run.wanted.names.update(list_ids(planned.elements), planned.spec.dependencies)
 
         if obsolete := [id for planned in self._planned for id in planned.merge.obsolete]:
             for note in session.workspace.delete(obsolete[::-1]):
@@ -332,9 +350,14 @@ class ServiceChange:
             raise Failed("the adoption of a database cannot be part of another change", hint)
 
     @property
+    def _affected(self) -> list[PlannedService]:
+        """What the command answers for. If it changes nothing, it is a retry, and checks all."""
+        return [planned for planned in self._planned if planned.merge.has_changed] or self._planned
+
+    @property
     def _services(self) -> list[PlannedService]:
-        """The services that run in a cluster. A shape only arranges them, so it is not checked."""
-        services = [planned for planned in self._planned if isinstance(planned.spec, ServiceSpec)]
+        """Those that run in a cluster. A shape only arranges them, so it is not checked."""
+        services = [planned for planned in self._affected if isinstance(planned.spec, ServiceSpec)]
         return services if self._run.is_live else []
 
     def _check_readiness(
@@ -419,6 +442,9 @@ class ServiceChange:
             if planned.recipe.may_keep_local_data and not planned.trial
         ]:
             self._run.judge(local_data_findings(_ids_of(programs)))
+
+        # The wait at the end of each command would now judge the whole cluster.
+        self._run.wanted.mark_verified()
 
 
 def _describe_unprepared(services: list[PlannedService]) -> str:

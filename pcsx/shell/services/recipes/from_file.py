@@ -7,8 +7,10 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from pcsx.apps.configured import list_ids
-from pcsx.apps.keys import with_secrets_of
+from pcsx.apps.keys import Values, with_secrets_of
 from pcsx.apps.merge import ManualChanges
+from pcsx.apps.overrides import OverrideMerge
+from pcsx.apps.revisions import ServiceHistory, write_history
 from pcsx.apps.spec import RecipeSpec, ServiceSpec
 from pcsx.apps.stored import StoredService, find_service
 from pcsx.apps.toml_file import ServiceFile, ServiceTable
@@ -21,7 +23,6 @@ from pcsx.shell.services.recipes.change import (
     ServiceChange,
     describe_manual_changes,
 )
-from pcsx.text.listing import listed
 
 
 class FileChange(ServiceChange):
@@ -66,12 +67,21 @@ class FileChange(ServiceChange):
         recipe = RECIPES[table.recipe]
         service = find_service(spec_type, table.id, self.configured, assumed=table.values)
         is_known = service is not None and not service.is_assumed
-        values = with_secrets_of(service.running.values if service else {}, table.values)
+        declared = with_secrets_of(service.running.values if service else {}, table.values)
 
+        values = declared
+        overrides = OverrideMerge(spec_type.local_keys)
         kept: dict[str, str] = {}
         conflicts: list[str] = []
         if service and is_known and not self._overwrites:
+            last = service.revisions[-1]
+            values = overrides.apply(last.declared_values, declared, last.values)
             kept, conflicts = service.compare_manual(values)
+
+            # Now, because the files that these values name may be gone.
+            if overrides.conflicts:
+                names = [f"{name} of {service.id}" for name in overrides.conflicts]
+                raise Refused(list(describe_manual_changes([], names)))
 
         wanted = service.with_texts(values, kept) if service else values
         wanted = {**wanted, "id": table.id}
@@ -86,14 +96,22 @@ class FileChange(ServiceChange):
             manual = ManualChanges.OVERWRITE if overwrites else ManualChanges.KEEP
             planned = self.define(recipe, wanted, service, manual, detected=resolved)
 
-        planned.findings += self._check_manual_changes(planned, service, list(kept), conflicts)
-        if service and (reverted := service.list_reverted(values)):
-            text = f"the file replaces {listed(reverted)} of {service.id}, from pcsx app set"
-            planned.findings.append(Finding.warning("manual-change", service.id, text))
+        kept_names = list(dict.fromkeys([*overrides.kept, *kept]))
+        planned.findings += self._check_manual_changes(planned, service, kept_names, conflicts)
 
         if planned.merge.has_changed or not is_same:
-            self.store(planned, values, "apply")
+            self.store(planned, values, "apply", declared=declared)
+        elif service and service.revisions[-1].declared is not None:
+            self._redeclare(service, declared)
         return planned
+
+    def _redeclare(self, service: StoredService, declared: Values) -> None:
+        """Record which overrides the file has adopted, so that it can change them from now on."""
+        *earlier, last = service.revisions
+        if declared != last.declared:
+            revisions = [*earlier, last._replace(declared=declared)]
+            history = ServiceHistory(service.spec.recipe, service.id, revisions)
+            write_history(self.configured, history)
 
     def _check_manual_changes(
         self,

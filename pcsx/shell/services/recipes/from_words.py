@@ -46,7 +46,7 @@ def run_recipe(run: Run, recipe: Recipe[RecipeSpec], texts: Texts) -> None:
     merge = planned.merge
     if merge.has_changed:
         # A playbook for 0.7.0 expects that its change stays.
-        change.store(planned, values, "recipe", has_trial=bool(resolved))
+        change.store(planned, values, "recipe", has_trial=bool(resolved), declared=values)
     change.complete()
 
     # Without --update, other recipes still add what is missing.
