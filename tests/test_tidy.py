@@ -651,6 +651,7 @@ def _is_rename(call: ast.Call) -> bool:
 
 _WRITES_A_FILE = re.compile(r"""\bwrite(_text|_bytes)?\(|\bdump\(|open\(.*'w""")
 OWN_RENAMES = {
+    "pcsx.services.deployment.agent.releases": "the stamp has its time before it appears",
     "pcsx.system.files": "the one atomic write",
     "pcsx.files.local_files": "works through directory descriptors, also for links",
     "pcsx.agents.bundled.fence_pcsx_demo": "a script that imports nothing from pcsx",
