@@ -40,6 +40,7 @@ def advised() -> Iterator[tuple[str, str]]:
             for line in re.sub(r"\\\n\s*", "", text).splitlines():
                 for part in command.split(line)[1:]:
                     words = END.split(f" {part} ")[0].strip(" .'`:")
+                    words = re.sub(r" <\w+$", "", words)  # the shell reads a redirection
                     group, _, rest = words.partition(" ")
                     filled = rest.startswith("{}") and isinstance(
                         TREE.find((), [group]).command, CommandGroup

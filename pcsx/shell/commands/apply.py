@@ -180,7 +180,7 @@ command = top_level_command(
 
     A TOML file defines services, each in a table such as `[app.shop]` with the keys of its recipe.
     A resource's setting that was changed by hand stays, and is an error if the file changes it
-    too. Values from `pcsx app set` are replaced.
+    too. The same goes for values from `pcsx app set`.
 
     Objects defined in the file are created or updated, and all other objects are left unchanged.
     Resources that an operator has disabled, set to unmanaged or put into maintenance keep that
