@@ -115,7 +115,7 @@ def test_a_rolling_reboot_typed_on_all_nodes_never_has_two_away(web: Cluster):
         nodes = web.status()["nodes"]
         away.append({each["name"] for each in nodes if each["standby"] or not each["online"]})
 
-    line = of_manual("--reboot").replace("apt-get -y upgrade", "touch /root/updated")
+    line = of_manual("--reboot").replace("apt-get -y dist-upgrade", "touch /root/updated")
     with switched_on_again(machines) as order, repeated(look, 0.5):
         machines.everywhere(f"rm -f /root/updated; systemd-run {line}")
         until(lambda: len(order) == 3 and is_sound(web), 400, "all nodes have rebooted", 1)

@@ -85,9 +85,9 @@ def _parse_keep(text: str) -> tuple[str, ...]:
             raise ValueError("keep must be counts of hours to years, such as 24h,7d,4w,12m,2y")
         counts[_PERIODS[match[2]]] = match[1]
 
-    # Otherwise the backup after an accident would replace the one from earlier that day.
+    # Otherwise the backup after an accident would replace those of today and yesterday.
     if "last" not in counts:
-        counts["within"] = "1d"
+        counts["within"] = "2d"
     return tuple(f"--keep-{period}={count}" for period, count in counts.items())
 
 

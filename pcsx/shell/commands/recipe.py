@@ -108,8 +108,9 @@ def _preview(run: Run, recipe: Recipe[RecipeSpec], texts: Texts) -> str:
 def run_app(run: Run, words: list[str]) -> None:
     """Run your own program on one node at a time, with a virtual IP and a health check.
 
-    Install the program on every node first. systemd runs it, and `pcsx logs ID` shows its output.
-    It must stay in the foreground. With --wait, the command fails unless the program comes up.
+    Ship the program with release=, or install it on every node. It must stay in the foreground.
+    systemd runs it, and `pcsx logs ID` shows its output. With --wait, the command fails unless the
+    program comes up.
 
     \b
     command='PROGRAM ARGUMENT...'   what to run, without a shell; or else

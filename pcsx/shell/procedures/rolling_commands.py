@@ -37,7 +37,7 @@ def rolling(run: Run, words: list[str]) -> None:
 
     \b
     Example:
-        pcsx node rolling --reboot -- apt-get -y upgrade
+        pcsx node rolling --reboot -- apt-get -y dist-upgrade
     """
     from pcsx.shell.change.temporary import interruptible
     from pcsx.shell.procedures import machine, rolling_plan

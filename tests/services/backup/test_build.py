@@ -67,11 +67,11 @@ def test_invalid_backup_is_refused(shell, value, text):
     assert text in refuse(shell, f"{WITH_DATA}backup = {value}")
 
 
-def test_calendar_retention_keeps_the_whole_last_day():
+def test_calendar_retention_keeps_today_and_yesterday():
     def parse(keep):
         return BackupSettings.parse({"to": "/a", "keep": keep}).keep_options
 
-    assert parse("7d, 12m") == ("--keep-daily=7", "--keep-monthly=12", "--keep-within=1d")
+    assert parse("7d, 12m") == ("--keep-daily=7", "--keep-monthly=12", "--keep-within=2d")
     assert parse("3") == ("--keep-last=3",)
 
 
