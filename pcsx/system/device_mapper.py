@@ -11,7 +11,6 @@ import fcntl
 import glob
 import os
 import struct
-from contextlib import suppress
 from typing import Final, NamedTuple
 
 CONTROL: Final = "/dev/mapper/control"
@@ -27,6 +26,8 @@ _RESUME: Final = 6
 _LOAD: Final = 9
 _STATUS: Final = 12
 _SKIP_LOCKFS: Final = 1 << 10
+_BEING_REMOVED: Final = (errno.ENOENT, errno.ENODEV, errno.EINVAL, errno.ENXIO)
+"""The errors of a device's files in /sys, at the different stages of its removal."""
 _UDEV_COOKIE: Final = 0x4E << 16
 """Tells udev not to read the device, which would keep it open and duplicate its UUID's link."""
 
@@ -42,9 +43,12 @@ class Target(NamedTuple):
 def find_number(name: str) -> int | None:
     """Return the device number of *name*, if that has a table. This never waits for the device."""
     for directory in glob.glob("/sys/block/dm-*"):
-        with suppress(FileNotFoundError):  # somebody else's device has just been removed
+        try:
             if _read(f"{directory}/dm/name") == name:
                 return os.makedev(*map(int, _read(f"{directory}/dev").split(":")))
+        except OSError as error:
+            if error.errno not in _BEING_REMOVED:
+                raise
     return None
 
 
