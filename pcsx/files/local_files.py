@@ -20,6 +20,7 @@ from dataclasses import dataclass, field
 from typing import Final, Literal, NamedTuple
 
 from pcsx.errors import Failed
+from pcsx.files.acl import Acl, find_id, read_acl, write_acl
 
 FILE_BYTES_MAX: Final = 4 << 20
 """The store encrypts objects up to this size."""
@@ -43,6 +44,7 @@ class Ownership(NamedTuple):
     user: str = "root"
     group: str = "root"
     mode: int = 0o644
+    acl: Acl = ()
 
 
 @dataclass(frozen=True)
@@ -54,7 +56,7 @@ class FileVersion:
     content: bytes = field(default=b"", repr=False)
     ownership: Ownership = field(default_factory=Ownership)
     parents: tuple[Ownership, ...] = field(default=(), compare=False)
-    """That of each directory in *path*, from the top. It is used if a directory is missing."""
+    """That of each directory in *path*, from the top. An existing one gets only the ACL."""
 
 
 class FileLocation(NamedTuple):
@@ -207,6 +209,8 @@ class _Walker:
 
         os.fchown(directory.descriptor, uid, gid)
         os.fchmod(directory.descriptor, ownership.mode if ownership else 0o755)
+        if ownership:
+            write_acl(directory.descriptor, ownership.acl)
         os.fsync(parent.descriptor)
         return directory._replace(is_trusted=False)
 
@@ -259,19 +263,21 @@ class _Entry:
         if self._status is None:
             return FileVersion(self._path)
 
-        parents = tuple(_describe_owner(os.fstat(up.descriptor)) for up in self._directories[1:])
+        parents = tuple(_read_ownership(up.descriptor) for up in self._directories[1:])
         if self._is_link:
             target = os.fsencode(self._read_link())
             return FileVersion(self._path, "link", target, _describe_owner(self._status), parents)
 
         descriptor = self._open_file()
         status = os.fstat(descriptor)
-        _require_copyable(descriptor, status)
+        if status.st_size > FILE_BYTES_MAX:
+            raise _Unusable(f"is larger than {FILE_BYTES_MAX >> 20} MiB")
 
         content = os.pread(descriptor, status.st_size, 0)
+        ownership = _read_ownership(descriptor)
         if os.fstat(descriptor).st_ctime_ns != status.st_ctime_ns:
             raise _Unusable("was changed while it was being read")
-        return FileVersion(self._path, "file", content, _describe_owner(status), parents)
+        return FileVersion(self._path, "file", content, ownership, parents)
 
     def preview(self, version: FileVersion) -> FileEffect:
         if version.kind == "absent":
@@ -279,23 +285,46 @@ class _Entry:
         if self._is_same(version):
             return "none"
 
-        for ownership in (version.ownership, *self._list_missing_owners(version)):
+        parents = (*self._list_missing_owners(version), *self._find_missing_acls(version).values())
+        for ownership in (version.ownership, *parents):
             _resolve_owner(ownership)
         return "create" if self._status is None else "replace"
 
     def _is_same(self, version: FileVersion) -> bool:
-        if self._status is None or _describe_owner(self._status) != version.ownership:
+        if self._status is None or _describe_owner(self._status) != version.ownership._replace(
+            acl=()
+        ):
             return False
         if self._is_link:
             return version.kind == "link" and os.fsencode(self._read_link()) == version.content
 
-        content = os.pread(self._open_file(), len(version.content) + 1, 0)
-        return version.kind == "file" and content == version.content
+        descriptor = self._open_file()
+        content = os.pread(descriptor, len(version.content) + 1, 0)
+        has_same_acl = read_acl(descriptor) == version.ownership.acl
+        return version.kind == "file" and content == version.content and has_same_acl
+
+    def _find_missing_acls(self, version: FileVersion) -> dict[int, Ownership]:
+        """Return the directories, by descriptor, without whose ACL a user cannot reach the file."""
+        missing = {}
+        for directory, wanted in zip(self._directories[1:], version.parents, strict=False):
+            if not wanted.acl:
+                continue
+
+            # One that differs in more than the ACL, whose mask is the group's bits, is left alone.
+            own = _read_ownership(directory.descriptor)
+            if own._replace(mode=own.mode | 0o070) == Ownership(
+                wanted.user, wanted.group, wanted.mode | 0o070
+            ):
+                missing[directory.descriptor] = wanted
+        return missing
 
     def _list_missing_owners(self, version: FileVersion) -> Sequence[Ownership]:
         return version.parents[len(self._directories) - 1 :]
 
     def write(self, version: FileVersion) -> None:
+        for descriptor, ownership in self._find_missing_acls(version).items():
+            write_acl(descriptor, ownership.acl)
+
         owners = iter(self._list_missing_owners(version))
         for name in self._missing:
             self._parent = self._walker.create(self._parent, name, next(owners, None))
@@ -321,8 +350,14 @@ class _Entry:
                 with open(descriptor, "wb", closefd=False) as file:
                     file.write(version.content)
                 os.fchown(descriptor, uid, gid)
+                # First, or the file's group would briefly have what only named users had.
+                write_acl(descriptor, version.ownership.acl)
                 os.fchmod(descriptor, version.ownership.mode)
                 os.fsync(descriptor)
+
+            # An editor may have moved the file away, to save it anew.
+            if self._status is None and self._parent.find(self._name):
+                raise _Unusable("was changed while it was being written")
             os.rename(temporary, self._name, src_dir_fd=parent, dst_dir_fd=parent)
         finally:
             with suppress(FileNotFoundError):
@@ -368,16 +403,8 @@ def _copy_file(original: int, copy: int) -> None:
     os.fsync(copy)
 
 
-def _require_copyable(descriptor: int, status: os.stat_result) -> None:
-    if status.st_size > FILE_BYTES_MAX:
-        raise _Unusable(f"is larger than {FILE_BYTES_MAX >> 20} MiB")
-
-    # Without its ACL, the same mode would give the file's group what only named users had.
-    attributes: list[str] = []
-    with suppress(OSError):  # not every file system has them
-        attributes = os.listxattr(descriptor)
-    if "system.posix_acl_access" in attributes:
-        raise _Unusable("has an access control list")
+def _read_ownership(descriptor: int) -> Ownership:
+    return _describe_owner(os.fstat(descriptor))._replace(acl=read_acl(descriptor))
 
 
 def _describe_owner(status: os.stat_result) -> Ownership:
@@ -392,7 +419,13 @@ def _describe_owner(status: os.stat_result) -> Ownership:
 
 def _resolve_owner(ownership: Ownership) -> tuple[int, int]:
     """Return this node's numbers of the owner and the group."""
-    user, group, _ = ownership
+    for entry in ownership.acl:
+        try:
+            find_id(entry)
+        except KeyError:
+            raise _Unusable(f"needs an ACL for {entry.name}, which does not exist") from None
+
+    user, group = ownership.user, ownership.group
     try:
         uid = int(user) if user.isdecimal() else pwd.getpwnam(user).pw_uid
         gid = int(group) if group.isdecimal() else grp.getgrnam(group).gr_gid

@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from pcsx.errors import Failed
+from pcsx.files.acl import AclEntry, write_acl
 from pcsx.files.local_files import (
     FILE_BYTES_MAX,
     FileVersion,
@@ -151,12 +152,39 @@ def test_missing_owner_is_refused_in_the_preview(place):
         preview_file(version)
 
 
-def test_large_file_special_file_and_acl_are_refused(place, monkeypatch):
+def test_large_file_and_special_file_are_refused(place):
     assert FILE_BYTES_MAX == SMALL_BYTES_MAX
     (place / "n1/large").write_bytes(bytes(FILE_BYTES_MAX + 1))
     os.mkfifo(place / "n1/pipe")
-    monkeypatch.setattr(os, "listxattr", lambda _: ["system.posix_acl_access"])
 
-    for name, reason in (("large", "larger"), ("pipe", "neither"), ("app.conf", "access control")):
+    for name, reason in (("large", "larger"), ("pipe", "neither")):
         with pytest.raises(Failed, match=reason):
             version_for(place, name)
+
+
+def build_acl(user: str) -> tuple[AclEntry, ...]:
+    rows = ((1, "", 7), (2, user, 5), (4, "", 0), (16, "", 5), (32, "", 0))
+    return tuple(AclEntry(*row) for row in rows)
+
+
+def test_acls_follow_for_a_file_and_for_new_and_existing_directories(place):
+    for name in ("n1/archive", "n1/archive/shop", "n2/archive"):
+        (place / name).mkdir(mode=0o700)
+    (place / "n1/archive/shop/key").write_text("key")
+
+    acl = build_acl(pwd.getpwuid(os.getuid()).pw_name)
+    for name in ("archive", "archive/shop", "archive/shop/key"):
+        descriptor = os.open(place / "n1" / name, os.O_RDONLY)
+        write_acl(descriptor, acl)
+        os.close(descriptor)
+
+    copy(place, "archive/shop/key")
+    copied = read_file(f"{place}/n2/archive/shop/key")
+    assert [owner.acl for owner in (*copied.parents[-2:], copied.ownership)] == [acl] * 3
+    assert preview_file(version_for(place, "archive/shop/key")) == "none"
+
+
+def test_acl_for_a_missing_user_is_refused_in_the_preview(place):
+    version = replace(version_for(place, "app.conf"), ownership=Ownership(acl=build_acl("no-one")))
+    with pytest.raises(Failed, match="needs an ACL for no-one"):
+        preview_file(version)

@@ -18,7 +18,10 @@ def list_lineage(path: str) -> list[str]:
     """Return what belongs to the certificate, if *path* is one of certbot's links."""
     if not (link := _LINK.fullmatch(path)):
         return []
-    return [f"{link['top']}/live/{link['name']}", f"{link['top']}/renewal/{link['name']}.conf"]
+
+    # Without the hooks, a renewal on the next node would not reload the server.
+    top, name = link["top"], link["name"]
+    return [f"{top}/live/{name}", f"{top}/renewal/{name}.conf", f"{top}/renewal-hooks"]
 
 
 def list_accounts(path: str, content: bytes) -> list[str]:

@@ -77,6 +77,7 @@ def test_certificate_brings_what_certbot_needs_to_renew_it(place):
     files = {
         "renewal/shop.conf": "[renewalparams]\naccount = a1\n",
         "accounts/acme.example.org/directory/a1/private_key.json": "{}",
+        "renewal-hooks/deploy/reload": "systemctl reload nginx",
         "live/shop/cert.pem": None,
         "live/shop/fullchain.pem": None,
         "archive/shop/cert2.pem": "",
