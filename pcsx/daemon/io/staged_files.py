@@ -1,6 +1,6 @@
 """Installs a resource's staged files before its start, and falls back after its failure.
 
-An operation of a resource without such files passes straight through, at the cost of one `stat`.
+An operation of a resource without such files goes straight through, at the cost of a `stat` or two.
 """
 
 from __future__ import annotations
@@ -76,7 +76,8 @@ class StagedFiles:
         resource = Path(recorded.file).stem
         places = FollowPlaces(self._places, self._settings.run_dir, resource)
         if recorded.task == "start":
-            return self._start(order, resource) if os.path.exists(places.pending) else None
+            has_files = os.path.exists(places.pending) or os.path.exists(places.declared)
+            return self._start(order, resource) if has_files else None
 
         # A kill has a deadline, after which another node starts the service.
         if order.invocation.is_urgent:

@@ -20,6 +20,7 @@ from pcsx.file_service.follow.model import (
     list_staged,
 )
 from pcsx.file_service.follow.revisions import PathState, supersede
+from pcsx.files.declared import find_declaring_app, restore_deleted
 from pcsx.files.local_files import preview_file, write_file
 from pcsx.files.store import digest_of
 from pcsx.system.programs import run_program
@@ -40,6 +41,8 @@ class Installer:
     def prepare_start(self, parameters: str = "") -> list[InstalledFile]:
         """Install the staged files, because the resource is about to start with *parameters*."""
         with self._local.editing() as state:
+            restored = restore_deleted(self._local.store, self._local.places.app)
+
             if (digest := digest_of(parameters.encode())) != state["parameters"]:
                 state["parameters"] = digest
                 state["rejected"] = {}
@@ -55,7 +58,7 @@ class Installer:
 
             if state["probation"]:
                 state["probation"] = state["probation"]._replace(has_started=True)
-            return changes
+            return [InstalledFile(path, "create") for path in restored] + changes
 
     def fall_back(self) -> list[InstalledFile]:
         """Put back earlier files, because the resource has failed. Return nothing if none help."""
@@ -135,6 +138,12 @@ class Installer:
         if time.monotonic() > self._deadline_s:
             raise Failed("the files could not be installed in time")
 
+        # A fallback or another node may be from before the revision that declares the file.
+        versions = {
+            path: version
+            for path, version in versions.items()
+            if version.kind != "absent" or not find_declaring_app(self._local.store, path)
+        }
         state["writing"] = versions
         self._local.save(state)
 

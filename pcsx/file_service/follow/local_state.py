@@ -19,6 +19,7 @@ from pcsx.file_service.follow.model import (
     list_staged,
 )
 from pcsx.file_service.follow.revisions import StoredVersion
+from pcsx.files.declared import locate_record
 from pcsx.files.deployed import is_deployed, read_program
 from pcsx.files.local_files import FILE_BYTES_MAX, FileKind, FileVersion, Ownership, read_file
 from pcsx.files.places import StorePlaces
@@ -40,6 +41,9 @@ class FollowPlaces:
         """It exists if a start or a failure needs the `Installer`, and lists the staged paths."""
         self.delivered = Path(run_dir, "followed", resource)
         """The stamps of the files as the other nodes know them."""
+        self.app = resource.removesuffix("-server")
+        self.declared = locate_record(places.root, self.app)
+        """It exists if the resource's application declares files, which a start must find."""
 
     def read_staged(self) -> tuple[str, ...]:
         try:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import time
 from collections.abc import Mapping
 from contextlib import suppress
@@ -21,6 +22,7 @@ from pcsx.file_service.follow.model import (
 )
 from pcsx.file_service.follow.remarks import describe_risks
 from pcsx.file_service.follow.revisions import PathContext, PathState, reconcile
+from pcsx.files.declared import find_declaring_app, restore_deleted
 from pcsx.files.local_files import preview_file
 from pcsx.readiness.round_model import FileCoverage
 from pcsx.system.files import write_atomically
@@ -170,6 +172,14 @@ class ResourceWatch:
                 with suppress(OSError):  # the failure is reported already
                     state["paths"][path] = own._replace(file=self.local.read_for_comparison(path))
             else:
+                # Its deletion would follow, and the program could then start on no node.
+                is_deleted = file.kind == "absent" and own.file.kind != "absent"
+                if is_deleted and (app := find_declaring_app(self.local.store, path)):
+                    restore_deleted(self.local.store, app)
+                    if not os.path.lexists(path):
+                        failures.append(f"{path} was deleted, and cannot be restored")
+                    continue
+
                 # With its former time, a change would count as one that was made on a standby.
                 if read_stamp(path) != self._file_stamps[path]:
                     continue

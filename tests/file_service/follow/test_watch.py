@@ -7,8 +7,11 @@ from pathlib import Path
 import pytest
 
 from pcsx.file_service.follow import watch
+from pcsx.files import local_files
 from pcsx.files.deployed import mark_deployed
 from pcsx.files.local_files import FileVersion
+from pcsx.services.deployment.agent import installed_files
+from pcsx.services.deployment.config import SALT_BYTES, Deployment
 from tests.file_service.follow.nodes_support import Node, exchange, pass_kernel_tick
 
 
@@ -240,9 +243,9 @@ def test_nothing_follows_while_a_file_is_being_written(nodes, monkeypatch):
 
 def test_file_that_cannot_follow_is_still_compared(nodes, monkeypatch):
     n1, n2, _ = nodes
-    monkeypatch.setattr(os, "listxattr", lambda _: ["system.posix_acl_access"])
+    monkeypatch.setattr(local_files, "FILE_BYTES_MAX", 1)
     exchange(*nodes)
-    assert "access control list" in n1.watch.remarks.unchecked[0] and not n2.warning
+    assert "is larger than" in n1.watch.remarks.unchecked[0] and not n2.warning
 
     n1.write("v2")
     exchange(*nodes)
@@ -275,3 +278,40 @@ def test_change_while_the_files_are_being_read_is_not_taken_for_an_old_one(nodes
     monkeypatch.setattr(n2.local, "read", read_after_edit)
     exchange(*nodes)
     assert n1.start() == "v2"
+
+
+@pytest.fixture
+def declared(nodes, monkeypatch):
+    """The same nodes, after a deploy of app.conf."""
+    monkeypatch.setattr(installed_files, "find_group", lambda _deployment: os.getgid())
+    for node in nodes:
+        digest = node.local.store.add(bytes(SALT_BYTES) + b"declared")
+        params = {"app": "shop", "files": f"{node.home.parent}/etc/app.conf={digest}:644"}
+        with node.acting():
+            files = installed_files.InstalledFiles(node.local.store, "shop")
+            files.install(Deployment.parse(params))
+    exchange(*nodes)
+    return nodes
+
+
+def test_declared_file_comes_back_and_its_deletion_does_not_follow(declared):
+    n1, n2, _ = declared
+    (n1.files / "app.conf").unlink()
+    exchange(*declared)
+    assert n1.read("app.conf") == "declared" and not n2.watch.staged
+
+
+def test_declared_file_is_back_before_a_restart(declared):
+    n1 = declared[0]
+    (n1.files / "app.conf").unlink()
+    n1.start()
+    assert n1.read("app.conf") == "declared"
+
+
+def test_declared_file_is_not_removed_for_a_node_that_lacks_it(declared):
+    n1, n2, _ = declared
+    n1.local.places.declared.unlink()
+    (n1.files / "app.conf").unlink()
+    exchange(*declared)
+    move(declared, n1, n2)
+    assert n2.read("app.conf") == "declared" and not n2.places.replaced.exists()

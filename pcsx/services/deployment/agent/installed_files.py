@@ -10,30 +10,15 @@ import grp
 import json
 import os
 from contextlib import suppress
-from typing import TypedDict
 
+from pcsx.files.declared import DeclaredFile, OriginalFile, locate_record, read_record
 from pcsx.files.deployed import mark_deployed
-from pcsx.files.local_files import FileKind, FileVersion, Ownership, read_file, write_file
+from pcsx.files.local_files import FileVersion, Ownership, read_file, write_file
 from pcsx.files.store import FileStore, digest_of
 from pcsx.services.deployment.agent.accounts import find_group
 from pcsx.services.deployment.config import SALT_BYTES, Deployment
 from pcsx.system.files import write_atomically
 from pcsx.system.programs import run_program
-from pcsx.text.typed_json import decode
-
-
-class _Original(TypedDict):
-    kind: FileKind
-    digest: str
-    ownership: Ownership
-
-
-class _Entry(TypedDict):
-    original: _Original
-    """What was at the path before the first deploy."""
-    installed: str
-    """The deployed version that was written last, or "" before the first write."""
-    content_digest: str
 
 
 class InstalledFiles:
@@ -41,19 +26,14 @@ class InstalledFiles:
 
     def __init__(self, store: FileStore, app: str) -> None:
         self._store = store
-        self._record = store.root / "installed" / f"{app}.json"
+        self._app = app
+        self._record = locate_record(store.root, app)
         self.change_count = 0
 
-    @staticmethod
-    def list_apps(store: FileStore) -> list[str]:
-        return sorted(path.stem for path in store.root.glob("installed/*.json"))
+    def _load(self) -> dict[str, DeclaredFile]:
+        return read_record(self._store, self._app)
 
-    def _load(self) -> dict[str, _Entry]:
-        with suppress(FileNotFoundError):
-            return decode(dict[str, _Entry], json.loads(self._record.read_bytes()))
-        return {}
-
-    def _save(self, entries: dict[str, _Entry]) -> None:
+    def _save(self, entries: dict[str, DeclaredFile]) -> None:
         self._record.parent.mkdir(mode=0o700, exist_ok=True)
         if entries:
             write_atomically(self._record, json.dumps(entries))
@@ -61,8 +41,10 @@ class InstalledFiles:
             self._record.unlink(missing_ok=True)
 
     def list_digests(self) -> list[str]:
-        """Return the objects that it needs to restore the originals."""
-        return [entry["original"]["digest"] for entry in self._load().values()]
+        """Return the objects that it needs to restore the originals, and deleted files."""
+        entries = self._load().values()
+        originals = [entry["original"]["digest"] for entry in entries]
+        return originals + [entry["content_digest"] for entry in entries]
 
     def list_edited(self, deployment: Deployment) -> list[str]:
         """Return the files that were edited by hand, and that *deployment* would replace."""
@@ -120,23 +102,26 @@ class InstalledFiles:
         ownership = Ownership(_name_own_user(), _name_group(find_group(deployment)), file.mode)
         return FileVersion(path, "file", self._store.read(file.digest)[SALT_BYTES:], ownership)
 
-    def _write(self, entries: dict[str, _Entry], deployment: Deployment, path: str) -> None:
+    def _write(self, entries: dict[str, DeclaredFile], deployment: Deployment, path: str) -> None:
         version = self._read_version(deployment, path)
 
         # First, or after a power cut the deployed file would be taken for the original.
         if path not in entries:
             present = read_file(path)
             digest = self._store.add(present.content)
-            original = _Original(kind=present.kind, digest=digest, ownership=present.ownership)
-            entries[path] = _Entry(original=original, installed="", content_digest="")
+            original = OriginalFile(kind=present.kind, digest=digest, ownership=present.ownership)
+            entries[path] = DeclaredFile(
+                original=original, installed="", content_digest="", ownership=version.ownership
+            )
             self._save(entries)
 
         self._replace(version, entries[path])
         entries[path]["installed"] = self._describe(deployment, path) or ""
-        entries[path]["content_digest"] = digest_of(version.content)
+        entries[path]["content_digest"] = self._store.add(version.content)
+        entries[path]["ownership"] = version.ownership
         self._save(entries)
 
-    def _restore(self, entries: dict[str, _Entry], path: str) -> None:
+    def _restore(self, entries: dict[str, DeclaredFile], path: str) -> None:
         original = entries[path]["original"]
         content = self._store.read(original["digest"])
         version = FileVersion(path, original["kind"], content, original["ownership"])
@@ -145,7 +130,7 @@ class InstalledFiles:
         del entries[path]
         self._save(entries)
 
-    def _replace(self, version: FileVersion, entry: _Entry) -> None:
+    def _replace(self, version: FileVersion, entry: DeclaredFile) -> None:
         is_deployed = digest_of(read_file(version.path).content) == entry["content_digest"]
         mark_deployed(self._store, version)
         write_file(version, keeps_copy=not is_deployed)

@@ -20,6 +20,7 @@ from pcsx.cib.properties.options import REVISIONS
 from pcsx.cib.resources.required_data import DATA, DISPENSABLE
 from pcsx.client import Client
 from pcsx.errors import Failed, PcsxError
+from pcsx.files import declared
 from pcsx.files.background import describe_error, log
 from pcsx.files.channel import Channel
 from pcsx.files.peers import FilePeers
@@ -89,6 +90,9 @@ class DeploymentKeeper:
 
     def step(self, client: Client) -> float:
         """Make a pass if anything has changed, and return the seconds until the next is due."""
+        for app in declared.list_apps(self._store):
+            self._attempt(f"files of {app}", self._restore_deleted, app)
+
         peers = FilePeers()
         seen = (peers.config_version, peers.online)
         if seen != self._seen or time.monotonic() >= self._due_s or self._has_lost_files():
@@ -99,6 +103,10 @@ class DeploymentKeeper:
             self._seen = seen
             self._due_s = time.monotonic() + (INTERVAL_S if is_complete else RETRY_S)
         return max(0.0, self._due_s - time.monotonic())
+
+    def _restore_deleted(self, app: str) -> None:
+        for path in declared.restore_deleted(self._store, app):
+            log(f"restored {path}, which {app} declares")
 
     def _has_lost_files(self) -> bool:
         """Until that is repaired, the readiness checks keep the application from this node."""
@@ -142,7 +150,7 @@ class DeploymentKeeper:
 
     def _is_settled(self) -> bool:
         """The files of a revision that is never committed must be removed soon."""
-        return not any(map(_is_pending, InstalledFiles.list_apps(self._store)))
+        return not any(map(_is_pending, declared.list_apps(self._store)))
 
     def _attempt(self, subject: str, work: Callable[..., None], *arguments: object) -> bool:
         try:
@@ -190,7 +198,7 @@ class DeploymentKeeper:
 
     def _collect(self, text: str, index: ResourceIndex, deployments: list[Deployment]) -> None:
         by_app = {deployment.app: deployment for deployment in deployments}
-        apps = {*releases.list_apps(), *InstalledFiles.list_apps(self._store), *_list_run_apps()}
+        apps = {*releases.list_apps(), *declared.list_apps(self._store), *_list_run_apps()}
         used = {*DIGEST.findall(text), *self._list_other_digests()}
 
         for app in sorted(apps):
