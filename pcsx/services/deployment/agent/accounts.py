@@ -44,9 +44,13 @@ def create_user(deployment: Deployment) -> None:
     if account is None or has_user(deployment):
         return
 
+    hint = f"If {user} owns no files yet, delete that user and group on all nodes, and try again."
+
     # The application's files and data would then belong to somebody else too.
     if other := _find_user(str(account.uid)):
-        raise Failed(f"the user {user} needs the ID {account.uid}, but {other.pw_name} has that")
+        raise Failed(
+            f"the user {user} needs the ID {account.uid}, but {other.pw_name} has that", hint
+        )
 
     try:
         group = grp.getgrgid(account.gid).gr_name
@@ -54,7 +58,9 @@ def create_user(deployment: Deployment) -> None:
         group = account.group
         _run(deployment, "groupadd", "--system", f"--gid={account.gid}", "--", group)
     if group != account.group:
-        raise Failed(f"the group {account.group} needs the ID {account.gid}, but {group} has that")
+        raise Failed(
+            f"the group {account.group} needs the ID {account.gid}, but {group} has that", hint
+        )
 
     ids = (f"--uid={account.uid}", f"--gid={account.gid}")
     login = ("--home-dir=/nonexistent", "--no-create-home", "--shell=/usr/sbin/nologin")

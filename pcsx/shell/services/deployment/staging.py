@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import zlib
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace
@@ -88,11 +89,17 @@ def _choose_account(user: str, site: Site) -> Account:
     gid = next((int(fields[2]) for fields in groups if len(fields) > 2), None)
 
     chosen = set(_list_chosen_ids(site))
-    for number in NEW_IDS:
+    for number in list_candidate_ids(user):
         entries = (node.query(kind, str(number)) for node in nodes for kind in ("user", "group"))
         if number not in chosen and not any(entry.out for entry in entries):
             return Account(number, user, number if gid is None else gid)
     raise invalid_value("user", f"there is no free ID for the user {user}", "Create it yourself.")
+
+
+def list_candidate_ids(user: str) -> list[int]:
+    """The first depends on the name, or deploys at the same time would all choose one ID."""
+    first = zlib.crc32(user.encode()) % len(NEW_IDS)
+    return [*NEW_IDS[first:], *NEW_IDS[:first]]
 
 
 def _list_chosen_ids(site: Site) -> Iterator[int]:
