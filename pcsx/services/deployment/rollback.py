@@ -1,4 +1,4 @@
-"""Decide how long a rollback takes an application's secrets back."""
+"""What a rollback does to an application's secrets, and to a migration that is running."""
 
 from __future__ import annotations
 
@@ -6,8 +6,15 @@ from dataclasses import replace
 
 from pcsx.apps.configured import ResourceIndex
 from pcsx.apps.spec import ServiceSpec
+from pcsx.catalog.deployment import MIGRATION_PREFIX
 from pcsx.services.deployment.build import DeploymentSpec
-from pcsx.services.deployment.config import SECRETS_SET, secret_property
+from pcsx.services.deployment.config import (
+    MIGRATIONS_SET,
+    SECRETS_SET,
+    MigrationRecord,
+    MigrationState,
+    secret_property,
+)
 
 
 def restage_secrets(
@@ -32,3 +39,18 @@ def restage_secrets(
     for name, digest in changed.items():
         configured.set_property(SECRETS_SET, secret_property(restored.id, name), digest)
     return []
+
+
+def end_migration(
+    configured: ResourceIndex, record: MigrationRecord, restored: DeploymentSpec
+) -> bool:
+    """Record a migration that *restored* precedes as failed, which makes its agent end it.
+
+    Only a rollback does this, because half a migration can harm a database outside the volume.
+    """
+    if record.state is not MigrationState.STARTED or restored.migration >= record.number:
+        return False
+
+    failed = record._replace(state=MigrationState.FAILED)
+    configured.set_property(MIGRATIONS_SET, MIGRATION_PREFIX + restored.id, str(failed))
+    return True

@@ -1,10 +1,15 @@
 """A migration begins at most once in the whole cluster."""
 
+import threading
+
 import pytest
 
+from pcsx.apps.configured import ResourceIndex
 from pcsx.errors import Failed
+from pcsx.services.app.build import AppSpec
 from pcsx.services.deployment.agent import hooks, migration
-from pcsx.services.deployment.config import Deployment
+from pcsx.services.deployment.config import Deployment, MigrationRecord
+from pcsx.services.deployment.rollback import end_migration
 from pcsx.services.ocf.call import ActionFailed
 
 
@@ -84,3 +89,38 @@ def test_node_that_loses_the_claim_does_not_migrate(cluster, monkeypatch):
     with pytest.raises(Failed, match="interrupted on n2"):
         cluster.start(1)
     assert not cluster.runs
+
+
+@pytest.mark.parametrize(
+    ("record", "restored", "is_ended"),
+    [("2:started:n1", 1, True), ("2:started:n1", 2, False), ("2:done:n1", 1, False)],
+)
+def test_rollback_ends_only_a_running_migration_that_it_leaves(record, restored, is_ended):
+    configured = ResourceIndex.from_elements(())
+    spec = AppSpec(id="shop", command="/bin/serve", migration=restored)
+    assert end_migration(configured, MigrationRecord.parse(record), spec) == is_ended
+    assert any(part.get("value") == "2:failed:n1" for part in configured.root.walk()) == is_ended
+
+
+@pytest.mark.parametrize("configured", [1, 2])
+def test_ended_migration_fails_the_start_if_its_revision_is_still_configured(
+    cluster, monkeypatch, configured
+):
+    stopped = threading.Event()
+
+    def hang(_deployment):
+        cluster.record = "2:failed:n1"
+        stopped.wait(5)
+
+    resource = f'<primitive><nvpair name="migration" value="{configured}"/></primitive>'
+    monkeypatch.setattr(migration, "call_tool", lambda *_: resource)
+    monkeypatch.setattr(migration, "_POLL_S", 0.01)
+    monkeypatch.setattr(hooks, "run_migration", hang)
+    monkeypatch.setattr(hooks, "stop_hook", lambda _app, is_kill: stopped.set())
+
+    if configured == 2:
+        with pytest.raises(Failed, match="rollback has ended"):
+            cluster.start(2)
+    else:
+        cluster.start(2)
+    assert stopped.is_set() and cluster.record == "2:failed:n1"

@@ -58,7 +58,7 @@ def _run(deployment: Deployment, name: str, command: str, *settings: str) -> Non
 
     marker.touch()
     result = run_program(argv)
-    marker.unlink()
+    marker.unlink(missing_ok=True)
 
     if result.returncode:
         output = _read_last_line(f"{deployment.app}-{name}") or result.stderr.strip()

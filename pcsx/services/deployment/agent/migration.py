@@ -4,7 +4,10 @@ from __future__ import annotations
 
 import os
 import time
+from concurrent.futures import ThreadPoolExecutor, wait
+from contextlib import suppress
 from typing import Final
+from xml.etree import ElementTree
 
 from pcsx.catalog.deployment import MIGRATION_PREFIX
 from pcsx.errors import Failed
@@ -16,13 +19,15 @@ from pcsx.services.deployment.config import (
 )
 from pcsx.services.ocf.call import ActionFailed
 from pcsx.services.ocf.records import StoredRecord
+from pcsx.services.ocf.tools import call_tool
 
 _ELECTION_S: Final = 120
 _RETRY_S: Final = 0.2
+_POLL_S: Final = 1.0
 
 
 def migrate_once(deployment: Deployment) -> None:
-    """Return once the data is fit for this revision, or raise `Failed`."""
+    """Return once the data is fit for this revision, or that is rolled back; or raise `Failed`."""
     stored = StoredRecord(MIGRATIONS_SET, MIGRATION_PREFIX + deployment.app)
     node = os.environ.get("PCSX_NODE", "")
     started = MigrationRecord(deployment.migration, MigrationState.STARTED, node)
@@ -39,14 +44,50 @@ def migrate_once(deployment: Deployment) -> None:
             break
         time.sleep(_RETRY_S)  # this node's copy was behind
 
-    from pcsx.services.deployment.agent.hooks import run_migration
-
+    failed = started._replace(state=MigrationState.FAILED)
     try:
-        run_migration(deployment)
+        _run_until_recorded(deployment, stored, failed)
     except Failed:
-        _commit(stored, str(started), started._replace(state=MigrationState.FAILED))
+        # The cluster now restarts the resource. A failure would count against the rollback.
+        if _is_recorded(stored, failed) and not _is_configured(deployment):
+            return
+        _commit(stored, str(started), failed)
         raise
     _commit(stored, str(started), started._replace(state=MigrationState.DONE))
+
+
+def _run_until_recorded(
+    deployment: Deployment, stored: StoredRecord, failed: MigrationRecord
+) -> None:
+    """Run the migration, and end it if a rollback records it as *failed*."""
+    from pcsx.services.deployment.agent.hooks import run_migration, stop_hook
+
+    is_ended = False
+    with ThreadPoolExecutor(1) as executor:
+        running = executor.submit(run_migration, deployment)
+        while not wait([running], _POLL_S).done:
+            if _is_recorded(stored, failed):
+                is_ended = True
+                with suppress(ActionFailed):  # the next round tries again
+                    stop_hook(deployment.app, is_kill=False)
+
+    if is_ended:
+        raise Failed("a rollback has ended the migration")
+    running.result()
+
+
+def _is_recorded(stored: StoredRecord, record: MigrationRecord) -> bool:
+    with suppress(ActionFailed, OSError):  # a busy daemon must not end a migration
+        return stored.read() == str(record)
+    return False
+
+
+def _is_configured(deployment: Deployment) -> bool:
+    """Return whether the program could still start with this revision."""
+    path = f"//primitive[@id='{os.environ.get('OCF_RESOURCE_INSTANCE', '')}']"
+    text = call_tool("cibadmin", "--query", f"--xpath={path}")
+    pair = f".//nvpair[@name='migration'][@value='{deployment.migration}']"
+    return bool(text) and ElementTree.fromstring(text).find(pair) is not None
 
 
 def _copy_data(deployment: Deployment) -> None:

@@ -19,12 +19,13 @@ from pcsx.change.intent import Intent
 from pcsx.cib.editable import unseal
 from pcsx.errors import Failed, Finding, Refused
 from pcsx.services.app.build import AppSpec
-from pcsx.services.deployment.rollback import restage_secrets
+from pcsx.services.deployment.rollback import end_migration, restage_secrets
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 from pcsx.shell.editing.session import Session
 from pcsx.shell.services.app import secret_commands
+from pcsx.shell.services.deployment.inputs import read_migration
 from pcsx.shell.services.recipes.catalog import find_by_id
 from pcsx.shell.services.recipes.change import ServiceChange
 from pcsx.shell.services.recipes.recipe import Recipe
@@ -173,14 +174,26 @@ def rollback(run: Run, words: list[str]) -> None:
         LiveData(run, words[0]).roll_back("".join(words[1:]))
         return
 
-    change = ServiceChange(run, Session(run))
+    session = Session(run)
+    change = ServiceChange(run, session)
     recipe, service = _require_service(words[0], change.configured)
 
     target = _find_revision(service, words[1]) if words[1:] else _find_previous(service)
     values = service.keep_irreversible(target.values)
-    change.update(recipe, service, values, target.detected, f"rollback to {target.number}")
-
     restored = service.load(target._replace(values=values))
+    detected = target.detected
+
+    if isinstance(restored, AppSpec):
+        record = read_migration(session.base, service.id)
+        if end_migration(change.configured, record, restored):
+            text = f"this ends the unfinished migration of {service.id} on {record.node}"
+            run.warn(text, code="also-changed")
+
+            # The start of the deployment resource undoes a migration, so there has to be one.
+            if restored.directories and not restored.has_deployment:
+                detected = {**detected, "data_request": "none"}
+
+    change.update(recipe, service, values, detected, f"rollback to {target.number}")
     for name in restage_secrets(change.configured, service.spec, restored):
         text = f"the secret {name} returns to its earlier value, until the next pcsx apply"
         hint = f"If that value has been revoked, run: pcsx app secret set {service.id} {name}"
