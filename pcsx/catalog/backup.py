@@ -6,7 +6,7 @@ from pcsx.catalog.model import Provides, ServiceAgent, ServiceDescription
 
 AGENT: Final = ServiceAgent(
     "ocf:pcsx:backup",
-    keeps_data=True,  # a second copy would remove the first one's locks
+    keeps_data=False,  # this would also apply to the users' own units named backup
     port=None,
     provides=Provides.NOTHING,
     is_found_by_id=True,

@@ -36,6 +36,7 @@ ALONE = [
     if type_
     not in (
         "app",
+        "backup",
         "compose",
         "deployment",
         "drbd-ipsec",
