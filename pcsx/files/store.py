@@ -30,7 +30,8 @@ DIGEST: Final = re.compile("[0-9a-f]{64}")
 SMALL_BYTES_MAX: Final = 4 << 20
 """The largest object that is encrypted."""
 OBJECT_BYTES_MAX: Final = 8 << 30
-CHUNK_BYTES: Final = 1 << 20
+CHUNK_BYTES: Final = 1 << 18
+"""With larger ones, the allocator returns each buffer to the kernel, and a transfer is slower."""
 RESERVED_BYTES: Final = 100 << 20
 """What a large object must leave free, because the cluster's log is usually on the same disk."""
 UNUSED_S: Final = 3600

@@ -8,11 +8,11 @@ from pathlib import Path, PurePosixPath
 from typing import BinaryIO, Final
 
 from pcsx.errors import Failed
+from pcsx.files.store import CHUNK_BYTES
 
 ENTRIES_MAX: Final = 500_000
 _DEPTH_MAX: Final = 100
-_CHUNK_BYTES: Final = 1 << 20
-_FLUSHED_CHUNKS: Final = 32
+_FLUSHED_CHUNKS: Final = (32 << 20) // CHUNK_BYTES
 """A flush of gigabytes at once would delay those of the cluster's log by many seconds."""
 
 
@@ -97,7 +97,7 @@ def _create(archive: tarfile.TarFile, entry: tarfile.TarInfo, path: Path, top: P
         content = archive.extractfile(entry)
         assert content is not None
         with open(path, "xb") as file:
-            for number, chunk in enumerate(iter(lambda: content.read(_CHUNK_BYTES), b""), 1):
+            for number, chunk in enumerate(iter(lambda: content.read(CHUNK_BYTES), b""), 1):
                 file.write(chunk)
                 if number % _FLUSHED_CHUNKS == 0:
                     os.fdatasync(file.fileno())
