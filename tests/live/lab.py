@@ -38,6 +38,8 @@ from typing import ClassVar, Final
 from tests import waiting
 
 HERE: Final = Path(__file__).parent
+CHECKOUT: Final = HERE.parents[1]
+"""The machines' PYTHONPATH. This Python's libraries would break the programs of another one."""
 NAME: Final = "pxl"
 NET: Final = "10.79.0"
 OWN: Final = ("/var/lib/pcsx", "/etc/pcsx", "/var/log")
@@ -303,7 +305,7 @@ class Lab:
             for name, value in os.environ.items()
             if not name.startswith(("PCSX_", "PYTEST_", "PYTHONDONTWRITEBYTECODE"))
         }
-        self.environment["PYTHONPATH"] = os.pathsep.join(filter(None, sys.path))
+        self.environment["PYTHONPATH"] = str(CHECKOUT)
         self.environment["PATH"] = f"/usr/sbin:/sbin:{os.environ.get('PATH', '/usr/bin:/bin')}"
 
     def __getitem__(self, name: str) -> Machine:

@@ -26,7 +26,7 @@ from collections.abc import Iterator
 from types import TracebackType
 from typing import Final
 
-from tests.live.lab import NET, Lab, Machine, Ran, sh
+from tests.live.lab import CHECKOUT, NET, Lab, Machine, Ran, sh
 from tests.live.systemd import SystemdMachine
 from tests.machines.rig import inside_of
 
@@ -43,7 +43,7 @@ _ROUTER_SETTINGS: Final = (
     "net.ipv4.conf.default.send_redirects=0",
 )
 _PCSX_WRAPPER: Final = f"""#!/bin/sh
-PYTHONPATH={":".join(filter(None, sys.path))} exec {sys.executable} -m pcsx "$@"
+PYTHONPATH={CHECKOUT} exec {sys.executable} -m pcsx "$@"
 """
 _POSTGRESQL_DIRECTORIES: Final = """
 install -d -o postgres -g postgres /run/postgresql /rig/postgresql

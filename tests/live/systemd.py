@@ -10,7 +10,7 @@ import sys
 from pathlib import Path
 from typing import Final
 
-from tests.live.lab import Machine
+from tests.live.lab import CHECKOUT, Machine
 from tests.rigs import RIGS
 
 RIG: Final = RIGS / "systemd/sdnode.sh"
@@ -21,7 +21,7 @@ Type=notify
 NotifyAccess=all
 KillMode=process
 TimeoutStopSec=60
-Environment=PYTHONPATH={":".join(filter(None, sys.path))}
+Environment=PYTHONPATH={CHECKOUT}
 Environment=PCSX_STATE_DIR=/rig/state
 ExecStartPre=mkdir -p /run/nginx /run/resource-agents /var/log/nginx
 ExecStart={sys.executable} -m pcsx daemon

@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 
 from pcsx.common.start_guards import PERMITS_DIRECTORY
-from tests.live.lab import until
+from tests.live.lab import CHECKOUT, until
 from tests.rigs import RIGS
 
 CONTRIB = Path(__file__).parents[2] / "contrib"
@@ -35,7 +35,7 @@ Type=notify
 NotifyAccess=all
 KillMode=process
 TimeoutStopSec=60
-Environment=PYTHONPATH={":".join(filter(None, sys.path))}
+Environment=PYTHONPATH={CHECKOUT}
 ExecStart={sys.executable} -m pcsx daemon --name n1 --address 127.0.0.1 --discovery no
 """,
 }
@@ -58,7 +58,7 @@ esac
 """
 
 PROGRAM = f"""#!/bin/sh
-PYTHONPATH={":".join(filter(None, sys.path))} exec {sys.executable} -m pcsx "$@"
+PYTHONPATH={CHECKOUT} exec {sys.executable} -m pcsx "$@"
 """
 
 
@@ -74,7 +74,7 @@ class Node:
         )
 
     def run(self, command: str) -> subprocess.CompletedProcess[str]:
-        words = f"export PYTHONPATH={':'.join(filter(None, sys.path))}; {command}"
+        words = f"export PYTHONPATH={CHECKOUT}; {command}"
         return self.rig("exec", "/bin/bash", "-c", words)
 
     def pcsx(self, words: str, *, check: bool = True) -> str:
