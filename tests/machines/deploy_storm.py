@@ -51,9 +51,12 @@ class DeployStorm:
 
     def set_up(self) -> None:
         """Deploy twice, to learn how long a deploy takes until the new revision is serving."""
-        self.cluster.run("echo sk_1 | pcsx app secret set shop STRIPE_KEY")
-        self.write_next_version("n1")
-        self.cluster.run(f"{APPLY} --wait={PATIENCE_S}")
+        if self.machines.kept:
+            self.version = max(int(line.split()[1]) for line in self.read_migrations()) + 1
+        else:
+            self.cluster.run("echo sk_1 | pcsx app secret set shop STRIPE_KEY")
+            self.write_next_version("n1")
+            self.cluster.run(f"{APPLY} --wait={PATIENCE_S}")
 
         self.write_next_version("n1")
         began_s = time.monotonic()
@@ -71,9 +74,14 @@ class DeployStorm:
 
         self.write_next_version(deploying)
         delay_s = self.random.uniform(0.15, 1) * self.deploy_s
+
+        # A machine that loses its power does not close the connection.
+        timeout_s = delay_s + 10 if victim == deploying else 400
         with ThreadPoolExecutor(1) as threads:
             line = f"{APPLY} --wait={PATIENCE_S}"
-            command = threads.submit(self.machines.run, deploying, line, check=False, timeout_s=400)
+            command = threads.submit(
+                self.machines.run, deploying, line, check=False, timeout_s=timeout_s
+            )
             time.sleep(delay_s)
             self.machines.cut_power_at_once([victim])
 
