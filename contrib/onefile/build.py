@@ -28,7 +28,7 @@ from pathlib import Path
 from typing import Final
 
 HERE: Final = Path(__file__).parent
-PYTHON: Final = "3.13"
+PYTHON: Final = "3.15"
 STDLIB: Final = f"lib/python{PYTHON}"
 GLIBC_MINOR: Final = 28
 """The oldest supported glibc is 2.28, as in RHEL 8 and Debian 10."""
