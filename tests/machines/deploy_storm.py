@@ -14,6 +14,7 @@ import random
 import time
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
+from itertools import cycle, islice
 from typing import Final
 
 from tests.machines.rig import NET, until
@@ -22,7 +23,8 @@ from tests.machines.volume_support import VolumeCluster, volume_cluster
 from tests.services.deployed_shop import APPLY, PORT, PROJECT, write_project
 
 VIP: Final = f"{NET}.50"
-ROLES: Final = ("active", "standby", "deploying")
+ROLES: Final = ("active", "standby", "deploying", "migrating")
+"""The last is the active node during the migration, which a random moment rarely hits."""
 MIGRATE: Final = "echo began $VERSION >>/host/log; sleep 2; echo ended $VERSION >>/host/log"
 BULK: Final = f"head -c 8M /dev/urandom >{PROJECT}/build/bulk"
 
@@ -70,7 +72,7 @@ class DeployStorm:
         assert before
         others = [node for node in self.machines.nodes if node != before["node"]]
         standby, deploying = self.random.sample(others, 2)
-        victim = {"active": before["node"], "standby": standby, "deploying": deploying}[role]
+        victim = {"standby": standby, "deploying": deploying}.get(role, before["node"])
 
         self.write_next_version(deploying)
         delay_s = self.random.uniform(0.15, 1) * self.deploy_s
@@ -82,6 +84,10 @@ class DeployStorm:
             command = threads.submit(
                 self.machines.run, deploying, line, check=False, timeout_s=timeout_s
             )
+            if role == "migrating":
+                began = f"began {self.version}"
+                until(lambda: began in self.read_migrations(), PATIENCE_S, "it has begun", 0.1)
+                delay_s = 0.5
             time.sleep(delay_s)
             self.machines.cut_power_at_once([victim])
 
@@ -140,6 +146,7 @@ class DeployStorm:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("roles", nargs="*", default=ROLES)
     parser.add_argument("--cuts", type=int, default=30)
     parser.add_argument("--seed", type=int, default=1)
     arguments = parser.parse_args()
@@ -147,7 +154,7 @@ def main() -> None:
     with volume_cluster("deploys") as cluster:
         storm = DeployStorm(cluster, arguments.seed)
         storm.set_up()
-        roles = (ROLES[number % len(ROLES)] for number in range(arguments.cuts))
+        roles = islice(cycle(arguments.roles), arguments.cuts)
         outcomes = Counter(storm.cut_during_deploy(role).partition(" (")[0] for role in roles)
     print(dict(outcomes))
 
