@@ -60,6 +60,11 @@ class VolumeFiles:
     """The variables of the stop that is running in the background after a kill."""
 
 
+def _ignore(*methods: str, **attributes: object) -> SimpleNamespace:
+    """Return an object whose *methods* do nothing."""
+    return SimpleNamespace(**dict.fromkeys(methods, lambda *_: None), **attributes)
+
+
 class Surroundings:
     """The system, as one process of the agent sees it. Each change takes a little time."""
 
@@ -110,6 +115,12 @@ class Surroundings:
                 unmount_all=self._unmount,
                 end_users=self._work,
             ),
+            "VolumeMapping": lambda name, mirror: _ignore(
+                "create", "remove", "tend", device=mirror
+            ),
+            "DataSets": lambda name: _ignore("forget_copied_files", "settle"),
+            "steady_mounts": contextlib.nullcontext,
+            "package_scripts": _ignore("register", "unregister", "is_dpkg_running"),
             "time": SimpleNamespace(
                 time=lambda: _EPOCH_S + self._cluster.now_ms / 1000,
                 monotonic=lambda: self._cluster.now_ms / 1000,
