@@ -291,9 +291,8 @@ class _Entry:
         return "create" if self._status is None else "replace"
 
     def _is_same(self, version: FileVersion) -> bool:
-        if self._status is None or _describe_owner(self._status) != version.ownership._replace(
-            acl=()
-        ):
+        without_acl = version.ownership._replace(acl=())
+        if self._status is None or _describe_owner(self._status) != without_acl:
             return False
         if self._is_link:
             return version.kind == "link" and os.fsencode(self._read_link()) == version.content
@@ -312,9 +311,8 @@ class _Entry:
 
             # One that differs in more than the ACL, whose mask is the group's bits, is left alone.
             own = _read_ownership(directory.descriptor)
-            if own._replace(mode=own.mode | 0o070) == Ownership(
-                wanted.user, wanted.group, wanted.mode | 0o070
-            ):
+            expected = Ownership(wanted.user, wanted.group, wanted.mode | 0o070)
+            if own._replace(mode=own.mode | 0o070) == expected:
                 missing[directory.descriptor] = wanted
         return missing
 
@@ -425,7 +423,8 @@ def _resolve_owner(ownership: Ownership) -> tuple[int, int]:
         except KeyError:
             raise _Unusable(f"needs an ACL for {entry.name}, which does not exist") from None
 
-    user, group = ownership.user, ownership.group
+    user = ownership.user
+    group = ownership.group
     try:
         uid = int(user) if user.isdecimal() else pwd.getpwnam(user).pw_uid
         gid = int(group) if group.isdecimal() else grp.getgrnam(group).gr_gid

@@ -67,7 +67,8 @@ def exchange(first: str, second: str) -> None:
     """Give two files or directories each other's names, in one step."""
     import ctypes
 
-    in_cwd, rename_exchange = -100, 2
+    in_cwd = -100
+    rename_exchange = 2
     library = ctypes.CDLL(None, use_errno=True)
     if library.renameat2(in_cwd, os.fsencode(first), in_cwd, os.fsencode(second), rename_exchange):
         number = ctypes.get_errno()

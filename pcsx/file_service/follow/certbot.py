@@ -19,8 +19,10 @@ def list_lineage(path: str) -> list[str]:
     if not (link := _LINK.fullmatch(path)):
         return []
 
+    top = link["top"]
+    name = link["name"]
+
     # Without the hooks, a renewal on the next node would not reload the server.
-    top, name = link["top"], link["name"]
     return [f"{top}/live/{name}", f"{top}/renewal/{name}.conf", f"{top}/renewal-hooks"]
 
 

@@ -141,10 +141,12 @@ class DeploymentSpec(DataSpec):
         return [self.sandbox, *inner] if self.sandbox else []
 
     def _check_sandbox(self) -> None:
-        if self.sandbox and (not self.command or self.ip or self.port or self.url):
+        if not self.sandbox:
+            return
+        if not self.command or self.ip or self.port or self.url:
             raise invalid_value("sandbox", "a sandbox needs command=, and has no ip, port or url")
 
-        for path in (*self.listed_directories, *self.files) if self.sandbox else ():
+        for path in (*self.listed_directories, *self.files):
             if not path.startswith(f"{self.sandbox}/"):
                 raise invalid_value("sandbox", f"{path} must be below {self.sandbox}")
         for word in self._sandbox_words:

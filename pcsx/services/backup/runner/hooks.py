@@ -24,6 +24,7 @@ def run_hook(spec: AppSpec, name: str, command: str, *settings: str) -> None:
         # It must not outlast a backup that was stopped or has timed out.
         f"BindsTo={job_unit}",
     ]
+
     argv = build_systemd_run(
         job_unit.replace("pcsx-job-", f"pcsx-{name}-", 1),
         ["/bin/sh", "-c", command],

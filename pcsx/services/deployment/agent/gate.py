@@ -35,9 +35,11 @@ def list_policies(entries: Sequence[str]) -> Iterator[tuple[list[str], str]]:
     for entry in entries:
         direction, _, target = entry.partition(":")
         protocol, is_port, port = target.partition("/")
-        for address in ("0.0.0.0/0", "::/0") if is_port else (target,):
-            ports = ["proto", protocol, "dport", port] if is_port else []
-            yield ["dst", address, *ports, "dir", direction], "block"
+        if is_port:
+            for address in ("0.0.0.0/0", "::/0"):
+                yield ["dst", address, "proto", protocol, "dport", port, "dir", direction], "block"
+        else:
+            yield ["dst", target, "dir", direction], "block"
 
         # The health check must pass. Only for IPv4 is the loopback interface exempt anyway.
         if is_port or ":" in target:

@@ -190,10 +190,8 @@ def restore(run: Run, words: list[str]) -> None:
     repository = lookup.open_repository(run, app)
     backups = repository.list_backups()
     configured = ResourceIndex(unseal(run.cib()))
-    applications = [
-        SavedApplication(repository, find_backup(run, backups, name))
-        for name in ([app] if app else _list_lacking(backups, configured))
-    ]
+    names = [app] if app else _list_lacking(backups, configured)
+    applications = [SavedApplication(repository, find_backup(run, backups, name)) for name in names]
 
     if paths:
         for path in paths:
