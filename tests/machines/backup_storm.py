@@ -80,7 +80,7 @@ class BackupStorm:
         until(lambda: "3 of 3" in self.cluster.run(status, survivor), PATIENCE_S, "all are up", 3)
 
     def is_concluded(self) -> bool:
-        return not self.cluster.data("app history shop")[-1]["is_on_trial"]
+        return not self.cluster.data("pcsx app history shop")[-1]["is_on_trial"]
 
     def check(self, operation: str, before: dict, new: set[int], *, has_succeeded: bool) -> str:
         state = self.shop.read()

@@ -142,7 +142,7 @@ class BackedUpShop:
         nodes: list[str] = []
 
         def has_standby() -> bool:
-            copies = self.cluster.data("volume status shop")["volumes"][0]["nodes"]
+            copies = self.cluster.data("pcsx volume status shop")["volumes"][0]["nodes"]
             nodes[:] = (
                 row["node"] for row in copies if row["role"] == "standby" and row["is_current"]
             )
