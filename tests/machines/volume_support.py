@@ -36,7 +36,7 @@ from tests.rigs import RIGS
 
 PACKAGES: Final = (
     "drbd-utils e2fsprogs sqlite3 dnsmasq mosquitto mosquitto-clients caddy mariadb-server git "
-    "tcpdump"
+    "tcpdump openssh-client"
 )
 WITNESS: Final = "n3"
 _ROOT_DISK: Final = "ubd0.disk"
