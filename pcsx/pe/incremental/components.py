@@ -18,6 +18,8 @@ from pcsx.pe.transitions.graph import enters
 
 Member = str
 """An element of a cell: a top-level resource's id, or NUL plus the key of a node-level action."""
+Dependency = tuple[Member, Member]
+"""The second member is placed with the first, or acts after it."""
 
 
 class ResourcePartition:
@@ -60,17 +62,26 @@ def join_related(
     idle: Collection[Member] = (),
 ) -> None:
     """Join the cells of all members that are linked in *work*, except those in *idle*."""
-    pairs: dict[tuple[Member, Member], None] = {}
+    for top in tops.values():
+        cells.root(top)
+    for first, then in list_dependencies(work, tops, idle):
+        cells.join(first, then)
+
+
+def list_dependencies(
+    work: WorkingSet, tops: dict[Resource, Member], idle: Collection[Member]
+) -> list[Dependency]:
+    """Return the links between different members, except those in *idle*."""
+    pairs: dict[Dependency, None] = {}
 
     for rsc, top in tops.items():
-        cells.root(top)
         for colocation in rsc.this_with:
-            pairs[top, tops[colocation.primary]] = None
+            pairs[tops[colocation.primary], top] = None
         if rsc.launcher is not None:
-            pairs[top, tops[rsc.launcher]] = None
+            pairs[tops[rsc.launcher], top] = None
 
     for colocation in work.colocations:
-        pairs[tops[colocation.dependent], tops[colocation.primary]] = None
+        pairs[tops[colocation.primary], tops[colocation.dependent]] = None
 
     for ordering in work.orderings:
         ends = []
@@ -91,9 +102,11 @@ def join_related(
             for link in action.after:
                 pairs[first, member_of(link.then, tops)] = None
 
-    for left, right in pairs:
-        if left != right and left not in idle and right not in idle:
-            cells.join(left, right)
+    return [
+        (first, then)
+        for first, then in pairs
+        if first != then and first not in idle and then not in idle
+    ]
 
 
 def referenced_members(

@@ -2,7 +2,8 @@
 
 A resource waits if its cell (`components.py`) is *busy*. Fencing a node, shutting it down and
 freeing its capacity concern many cells, but do not join them. Through such a *shared* action the
-wait passes in one direction only: from an action to those that are ordered after it.
+wait passes in one direction only: from an action to those that are ordered after it. Likewise,
+a *follower*, such as a backup job, waits for its service, but the service does not wait for it.
 """
 
 from __future__ import annotations
@@ -12,10 +13,11 @@ from collections.abc import Callable, Collection, Iterator
 from pcsx.cib.resources.stop_order import reachable
 from pcsx.pe.flags import PSEUDO
 from pcsx.pe.incremental.components import (
+    Dependency,
     Member,
     ResourcePartition,
     find_by_history_name,
-    join_related,
+    list_dependencies,
     member_of,
     top_level_ids,
 )
@@ -40,7 +42,11 @@ def build_wait_predicate(work: WorkingSet, busy: Collection[Busy]) -> Callable[[
     waiting |= changing
 
     shared = {member_of(action, tops) for action in work.actions if _is_shared(action)}
-    join_related(cells, work, tops, idle=shared | (unchanged - waiting))
+    dependencies = list_dependencies(work, tops, idle=shared | (unchanged - waiting))
+    followers = _find_followers(work, dependencies)
+    for first, then in dependencies:
+        if then not in followers:
+            cells.join(first, then)
 
     # Pass the wait on along the links of shared actions. Otherwise a resource would be stopped for
     # a move although it cannot start yet.
@@ -52,10 +58,25 @@ def build_wait_predicate(work: WorkingSet, busy: Collection[Busy]) -> Callable[[
         and enters(link.first)
         and is_input(action, link)
     ]
+    links += [(cells.root(first), then) for first, then in dependencies if then in followers]
 
     roots = set(map(cells.root, waiting))
     roots |= reachable(roots, links)
     return lambda action: cells.root(member_of(action, tops)) in roots
+
+
+def _find_followers(work: WorkingSet, dependencies: Collection[Dependency]) -> set[Member]:
+    """Return the primitives that go where a service goes, and whose results cannot affect it."""
+    followers = set[Member]()
+    affecting = {first for first, _ in dependencies}
+
+    for colocation in work.colocations:
+        rsc = colocation.dependent
+        if colocation.influence or colocation.score < 0:
+            affecting.add(rsc.id)
+        elif isinstance(rsc, Primitive) and rsc.parent is None:
+            followers.add(rsc.id)
+    return followers - affecting
 
 
 def _is_shared(action: Action) -> bool:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from lxml import etree
 
 from pcsx.cib.resources.removals import removal_of
@@ -59,6 +60,26 @@ def test_only_unrelated_resources_go_on():
 def test_resources_that_keep_apart_wait_for_each_other():
     apart = '<rsc_colocation id="k" rsc="b" with-rsc="a" score="-INFINITY"/>'
     assert done(cluster(TWO, constraints=apart), ("a", "a")) == []
+
+
+def with_follower(influence="false", score="INFINITY", symmetrical="false"):
+    """Return a cluster in which `a` has to move, and `b` after it."""
+    tie = f'<rsc_colocation id="k" rsc="b" with-rsc="a" score="{score}" influence="{influence}"/>'
+    after = order("a", "b", kind="Optional", symmetrical=symmetrical)
+    histories = {"a": started("a") + started("b"), "b": stopped("a") + stopped("b")}
+    return cluster(TWO, constraints=tie + after + prefer("a", "b"), histories=histories)
+
+
+def test_follower_waits_for_its_service_but_delays_no_move():
+    assert done(with_follower(), ("b", "a")) == ["start a b", "stop a a"]
+    assert done(with_follower(), ("a", "a")) == []
+
+
+@pytest.mark.parametrize(
+    "link", [{"influence": "true"}, {"score": "-INFINITY"}, {"symmetrical": "true"}]
+)
+def test_service_waits_for_a_resource_that_can_affect_it(link):
+    assert done(with_follower(**link), ("b", "a")) == []
 
 
 def test_members_and_instances_wait_together():
