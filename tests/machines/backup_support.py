@@ -86,8 +86,8 @@ def with_vault(cluster: VolumeCluster) -> Iterator[VolumeCluster]:
 
 
 @contextlib.contextmanager
-def backup_cluster(name: str) -> Iterator[VolumeCluster]:
-    with volume_cluster(name) as cluster, with_vault(cluster):
+def backup_cluster(name: str, disk: str = "1G") -> Iterator[VolumeCluster]:
+    with volume_cluster(name, disk=disk) as cluster, with_vault(cluster):
         yield cluster
 
 

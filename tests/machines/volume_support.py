@@ -67,12 +67,13 @@ class DiskMachines(Machines):
         name: str,
         *,
         memory: str = "640M",
+        disk: str = "1G",
         has_write_cache: bool = True,
         lifetime_s: int = 3 * 3600,
         packages: str = PACKAGES,
         pcsx_release: str = "",
     ) -> None:
-        super().__init__(count, name, release=13, packages=packages, disk="1G", memory=memory)
+        super().__init__(count, name, release=13, packages=packages, disk=disk, memory=memory)
         self.pcsx_release = pcsx_release
         """The release that they run instead of this checkout's code."""
         self._program = RIGS / "machines/disk_machines.py"
@@ -312,12 +313,18 @@ def volume_cluster(
     uses_ipv6: bool = False,
     profile: str = "vm",
     has_write_cache: bool = True,
+    disk: str = "1G",
     packages: str = PACKAGES,
     pcsx_release: str = "",
 ) -> Iterator[VolumeCluster]:
     """Yield a cluster that has fencing and no service."""
     machines = DiskMachines(
-        3, name, has_write_cache=has_write_cache, packages=packages, pcsx_release=pcsx_release
+        3,
+        name,
+        disk=disk,
+        has_write_cache=has_write_cache,
+        packages=packages,
+        pcsx_release=pcsx_release,
     )
     with machines:
         cluster = VolumeCluster(machines, has_witness=has_witness)
