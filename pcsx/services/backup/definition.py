@@ -9,15 +9,10 @@ from pcsx.apps.configured import ResourceIndex
 from pcsx.apps.stored import StoredService, find_service
 from pcsx.errors import Failed
 from pcsx.services.app.build import AppSpec
+from pcsx.services.backup.workspace import STAGING_ROOT
 from pcsx.services.deployment.config import Deployment
 
 FORMAT: Final = 1
-STAGING_ROOT: Final = "/run/pcsx-backups"
-"""All but the volume is below it, in a backup too. It is in memory, because of the secrets.
-
-Larger files are behind links to their directories. As absolute paths beside the volume's relative
-ones, restic would rename a common top directory to `var-1`.
-"""
 
 
 class ReleaseFile(TypedDict):

@@ -6,6 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from pcsx.errors import Failed
+from pcsx.services.backup import workspace
 from pcsx.services.backup.config import BackupSettings
 from pcsx.services.backup.rules import Backup
 from pcsx.services.backup.runner import contents, run
@@ -74,6 +75,7 @@ def vault(monkeypatch, tmp_path):
     monkeypatch.setattr(contents, "write_definition", lambda *_: [])
     for name in ("STAGING_ROOT", "WORK_ROOT"):
         monkeypatch.setattr(run, name, str(tmp_path))
+        monkeypatch.setattr(workspace, name, str(tmp_path))
 
     vault.perform()
     assert {"complete", "tested"} <= {*vault.tags["1"]}

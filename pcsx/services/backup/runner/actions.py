@@ -9,7 +9,9 @@ from pathlib import Path
 
 from pcsx.client import socket_path
 from pcsx.files.places import find_run_dir
+from pcsx.services.backup.workspace import abandon_workspace
 from pcsx.services.job.runner import actions as job_actions
+from pcsx.services.ocf.call import NOT_RUNNING, OK, get_parameter
 
 
 def _build_command() -> str:
@@ -27,4 +29,9 @@ def main(action: str) -> int:
 
     job = {"command": _build_command(), "drain_timeout": "0s", "stop_timeout": "2s"}
     os.environ.update({f"OCF_RESKEY_{name}": value for name, value in job.items()})
-    return job_actions.main(action)
+    status = job_actions.main(action)
+
+    # The next run may be on another node, or there may be none.
+    if (action, status) in (("stop", OK), ("monitor", NOT_RUNNING)):
+        abandon_workspace(get_parameter("app"))
+    return status

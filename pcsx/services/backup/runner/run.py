@@ -8,7 +8,6 @@ import signal
 import sys
 import time
 from collections.abc import Callable
-from contextlib import suppress
 from pathlib import Path
 from typing import Final, NoReturn
 
@@ -25,11 +24,12 @@ from pcsx.files.transfer import fetch
 from pcsx.services.app.build import AppSpec
 from pcsx.services.backup import rules
 from pcsx.services.backup.config import PASSWORD, BackupSettings, list_backup_secrets
-from pcsx.services.backup.definition import STAGING_ROOT, dump_path
+from pcsx.services.backup.definition import dump_path
 from pcsx.services.backup.rules import Backup
 from pcsx.services.backup.runner import contents
 from pcsx.services.backup.runner.hooks import run_hook
 from pcsx.services.backup.runner.restic import Repository, name_host
+from pcsx.services.backup.workspace import STAGING_ROOT, WORK_ROOT, remove_workspace
 from pcsx.services.compose.agent.migration import list_unit_settings
 from pcsx.services.compose.config import StackSettings
 from pcsx.services.deployment.config import SALT_BYTES
@@ -40,8 +40,6 @@ from pcsx.services.ocf.call import ActionFailed
 from pcsx.services.volume.agent.founding import has_files
 from pcsx.text.redact import masked
 
-WORK_ROOT: Final = "/var/lib/pcsx-backups"
-"""It has the dump and the test of a backup while that is running."""
 _RECORD_RETRY_S: Final = 120
 
 
@@ -75,7 +73,7 @@ class BackupRun:
         return os.fsdecode(self._store.read(digest)[SALT_BYTES:])
 
     def perform(self) -> None:
-        self._clean_up()  # a run that was killed has not done that
+        remove_workspace(self._app)  # a run that was killed has not done that
         try:
             os.makedirs(STAGING_ROOT, mode=0o700, exist_ok=True)
             os.mkdir(f"{STAGING_ROOT}/{self._app}", 0o700)
@@ -88,12 +86,7 @@ class BackupRun:
                 backups = self._repository.list_backups()
             self._remove_expired(backups)
         finally:
-            self._clean_up()
-
-    def _clean_up(self) -> None:
-        for root in (STAGING_ROOT, WORK_ROOT):
-            with suppress(FileNotFoundError):
-                shutil.rmtree(f"{root}/{self._app}")
+            remove_workspace(self._app)
 
     # The record
 
