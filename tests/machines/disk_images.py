@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import fcntl
 import filecmp
+import os
 import shutil
 from pathlib import Path
 from typing import Final
@@ -14,6 +15,8 @@ from tests.machines.rig import sh
 
 RELEASE: Final = 13
 SITE_PACKAGES: Final = "/usr/lib/python3/dist-packages"
+NEWER_KERNEL: Final = os.environ.get("PCSX_TEST_KERNEL", "")
+"""See tests/rigs/machines/README.md."""
 
 PREPARE: Final = """
 mount -t proc -o ro proc "$root/proc"
@@ -33,6 +36,12 @@ mkfs.ext4 -q -E lazy_itable_init=0 -N 100000 -d "$root" "$disk" 6G
 """
 """The journal goes to the console, which is a file outside that no power cut can damage."""
 
+ADAPT_INIT: Final = """
+/^ip link set lo/i ip link set vec0 name eth0
+s/-t hostfs -o /&hostfs=/
+"""
+"""A newer kernel has another name for its network card, and for the option of hostfs."""
+
 COMPILE: Final = f"""
 mount --bind "$code" "$root{SITE_PACKAGES}"
 chroot "$root" python3 -m compileall -q {SITE_PACKAGES}/pcsx
@@ -48,12 +57,15 @@ def disk_image(packages: str) -> Path:
         root = directory / "root"
         sh("cp", "--archive", "--reflink=auto", base, root)
         shutil.copy(cached_package(), root / "pcsx.deb")
+        if NEWER_KERNEL:
+            sh("cp", "--archive", f"{NEWER_KERNEL}/modules/.", root / "usr/lib/modules")
+            sh("sed", "-i", ADAPT_INIT, root / "rig-init")
 
         variables = {"root": str(root), "disk": str(directory / "image")}
         sh("unshare", "--mount", "--pid", "--fork", "--uts", "sh", "-ec", PREPARE, env=variables)
         shutil.rmtree(root)
 
-    inputs = (base.name, cached_package().parent.name, PREPARE)
+    inputs = (base.name, cached_package().parent.name, PREPARE, NEWER_KERNEL and ADAPT_INIT)
     return cached_directory("disk", inputs, build) / "image"
 
 

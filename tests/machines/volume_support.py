@@ -28,7 +28,7 @@ from typing import Final
 
 from pcsx.ring.feature_levels import FEATURES
 from tests.machines.cluster import PATIENT, Cluster, package
-from tests.machines.disk_images import SITE_PACKAGES, compile_code, disk_image
+from tests.machines.disk_images import NEWER_KERNEL, SITE_PACKAGES, compile_code, disk_image
 from tests.machines.released_packages import released_package
 from tests.machines.rig import Machines, until
 from tests.machines.scenario import PATIENCE_S
@@ -77,7 +77,11 @@ class DiskMachines(Machines):
         self.pcsx_release = pcsx_release
         """The release that they run instead of this checkout's code."""
         self._program = RIGS / "machines/disk_machines.py"
-        self._settings = {"has_write_cache": has_write_cache, "lifetime_s": lifetime_s}
+        self._settings = {
+            "has_write_cache": has_write_cache,
+            "lifetime_s": lifetime_s,
+            "kernel": NEWER_KERNEL,
+        }
 
     def _boot(self, words: tuple[str, ...]) -> None:
         self.place.mkdir(parents=True)

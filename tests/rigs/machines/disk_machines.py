@@ -9,6 +9,7 @@ MACHINES_DIR/settings.json must exist before `up`:
   has_write_cache   whether a power cut loses the writes since the last flush (write_cache.c);
                     otherwise each flush goes to the host's disk
   lifetime_s        when a machine loses power at the latest, so that none outlives a killed test
+  kernel            a directory with a newer User-mode Linux, or nothing (see README.md)
 """
 
 import json
@@ -61,13 +62,13 @@ def prepare_disks(home, image):
     return " ".join(arguments)
 
 
-def kernel_command(has_write_cache):
+def kernel_command(has_write_cache, newer_kernel):
     library = DIR / "write_cache.so"
     if not library.exists():
         options = "" if has_write_cache else "-DHOST_FLUSH"
         sh(f"gcc -O2 -shared -fPIC {options} -o {library} {HERE}/write_cache.c")
 
-    command = machines.kernel()
+    command = f"{newer_kernel}/linux.uml seccomp=on" if newer_kernel else machines.kernel()
     if "LD_PRELOAD=" in command:
         return command.replace("LD_PRELOAD=", f"LD_PRELOAD={library}:")
     return f"env LD_PRELOAD={library} {command}"
@@ -90,13 +91,18 @@ def start(node):
     processor = processors[(zlib.crc32(NETNS.encode()) + number) % len(processors)]
 
     # Real machines keep their MAC address, so that their neighbours reach them after a reboot.
+    mac = f"02:00:00:77:00:{number:02x}"
+    card = f"eth0=tuntap,{tap},{mac}"
+    if settings["kernel"]:
+        card = f"vec0:transport=tap,ifname={tap},mac={mac},vec=0"
+
+    kernel = kernel_command(settings["has_write_cache"], settings["kernel"])
     words = (
         f"sh -c {shlex.quote(WITH_LIFETIME)} {settings['lifetime_s']} "
         f"ip netns exec {NETNS} taskset -c {processor} sh -c {shlex.quote(WITH_MEMORY)} - "
-        f"{kernel_command(settings['has_write_cache'])} umid={node} uml_dir={DIR}/umid "
+        f"{kernel} umid={node} uml_dir={DIR}/umid "
         f"mem={rig['mem']} {prepare_disks(home, rig['image'])} root=/dev/ubda rw init=/rig-init "
-        f"node={node} number={number} home={home} con=null con0=null,fd:1 "
-        f"eth0=tuntap,{tap},02:00:00:77:00:{number:02x}"
+        f"node={node} number={number} home={home} con=null con0=null,fd:1 {card}"
     )
     with open(home / "console", "ab") as console:
         child = subprocess.Popen(
