@@ -157,6 +157,8 @@ class ServiceSpec(RecipeSpec):
 
     irreversible_keys: ClassVar[tuple[str, ...]] = ()
     """The keys that a rollback does not turn back."""
+    lasting_keys: ClassVar[tuple[str, ...]] = ()
+    """Those that are not about the program. Only a rollback that is meant for them changes them."""
     local_keys: ClassVar[tuple[str, ...]] = ()
     """The keys that name files which a command reads, and sends to the nodes."""
 

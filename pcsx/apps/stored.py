@@ -104,6 +104,13 @@ class StoredService:
         present = {name: text_of(self.running.values.get(name, "")) for name in names}
         return self.with_texts(values, present)
 
+    def keep_lasting(self, values: Values) -> dict[str, Value]:
+        """Return the *values* of an earlier revision, with the present `lasting_keys`."""
+        names = self.spec_type.lasting_keys
+        earlier = {name: value for name, value in values.items() if name not in names}
+        present = {name: value for name, value in self.running.values.items() if name in names}
+        return earlier | present
+
     def has_values(self, values: Values) -> bool:
         """Return whether the current revision has these *values*, in any order or notation."""
         return _list_texts(values) == _list_texts(self.revisions[-1].values)

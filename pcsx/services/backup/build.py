@@ -22,6 +22,9 @@ from pcsx.services.deployment.build import DeploymentSpec
 
 @dataclass(frozen=True, kw_only=True)
 class BackupSpec(DeploymentSpec):
+    # The rollback of a release must not end the backups, or send them to a former repository.
+    lasting_keys = ("backup",)
+
     backup: Table | str = key(
         "to=REPOSITORY for restic, with schedule= and keep=; none if it needs no backup",
         "",

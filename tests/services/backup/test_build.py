@@ -4,10 +4,15 @@ import tomllib
 
 import pytest
 
+from pcsx.apps.configured import ResourceIndex
+from pcsx.apps.stored import find_service
 from pcsx.cib.edit.read import every_parameter
+from pcsx.cib.editable import unseal
 from pcsx.common.job_runs import new_backup_record
+from pcsx.services.app.build import AppSpec
 from pcsx.services.backup.config import BackupSettings
 from pcsx.shell.monitor.metrics import metrics
+from pcsx.shell.services.app import failed_trial
 from pcsx.status.alarms import alarms_of
 from pcsx.status.backups import backup_problems, describe_backup
 from tests.apps.file_support import SHOP, apply, must_apply, refuse
@@ -47,6 +52,37 @@ def test_entries_are_set_and_exported(shell):
     assert exported["backup"] == {"to": "/mnt/vault", "keep": "3"}
     shell.must("app set shop backup=none")
     assert shell.cib.tree.find(".//primitive[@id='shop-backup']") is None
+
+
+@pytest.mark.parametrize("earlier", ["", 'backup = { to = "/mnt/former" }\n'])
+def test_rollback_of_the_program_leaves_the_backups_as_they_are(shell, earlier):
+    must_apply(shell, WITH_DATA + earlier)
+    shell.must("app set shop backup.to=/mnt/vault")
+    shell.must("app set shop command=/bin/bad")
+
+    shell.must("app rollback shop 1")
+
+    assert every_parameter(shell.cib, "shop-server")["command"] != "/bin/bad"
+    assert every_parameter(shell.cib, "shop-backup")["to"] == "/mnt/vault"
+
+
+def test_rollback_that_changes_nothing_else_is_meant_for_the_backups(shell):
+    must_apply(shell, WITH_DATA + BACKUP)
+    shell.must("app set shop backup.to=/mnt/typo")
+
+    shell.must("app rollback shop")
+
+    assert every_parameter(shell.cib, "shop-backup")["to"] == "sftp:vault:/shop"
+
+
+def test_automatic_rollback_leaves_the_backups_as_they_are(shell):
+    must_apply(shell, WITH_DATA + BACKUP)
+    shell.must("app set shop backup.to=/mnt/vault")
+    configured = ResourceIndex(unseal(shell.cib))
+
+    failed_trial._restore(configured, find_service(AppSpec, "shop", configured), 1, "it crashed")
+
+    assert configured.params("shop-backup")["to"] == "/mnt/vault"
 
 
 @pytest.mark.parametrize(

@@ -161,8 +161,9 @@ def pull(run: Run, words: list[str]) -> None:
 def rollback(run: Run, words: list[str]) -> None:
     """Return a service to its previous revision, or to the one with this number.
 
-    That includes its release, files and secrets. The result is a new revision. Data is rolled back
-    only with --with-data, which keeps the present data on the volume.
+    That includes its release, files and secrets, but `backup` only if nothing else differs. The
+    result is a new revision. Data is rolled back only with --with-data, which keeps the present
+    data on the volume.
 
     \b
     Example: as root
@@ -179,7 +180,7 @@ def rollback(run: Run, words: list[str]) -> None:
     recipe, service = _require_service(words[0], change.configured)
 
     target = _find_revision(service, words[1]) if words[1:] else _find_previous(service)
-    values = service.keep_irreversible(target.values)
+    values = _choose_values(service, target)
     restored = service.load(target._replace(values=values))
     detected = target.detected
 
@@ -199,6 +200,15 @@ def rollback(run: Run, words: list[str]) -> None:
         hint = f"If that value has been revoked, run: pcsx app secret set {service.id} {name}"
         run.warn(text, code="also-changed", hint=hint)
     _commit(change)
+
+
+def _choose_values(service: StoredService, target: Revision) -> Values:
+    values = service.keep_irreversible(target.values)
+    kept = service.keep_lasting(values)
+
+    # A rollback that would change nothing else is meant for the lasting keys.
+    is_same = service.load(target._replace(values=kept)) == service.spec
+    return values if is_same else kept
 
 
 def _find_revision(service: StoredService, number: str) -> Revision:

@@ -63,7 +63,7 @@ def _restore(
     if target is None:
         raise Failed(f"{service.id} no longer has revision {number}")
 
-    values = service.keep_irreversible(target.values)
+    values = service.keep_lasting(service.keep_irreversible(target.values))
     spec = service.load(target._replace(values=values))
 
     # The start of the deployment resource undoes a migration, so there has to be one.
