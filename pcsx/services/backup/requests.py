@@ -38,6 +38,7 @@ class FetchBackupRequest(SwapRequest):
     backup: str
     directories: list[str]
     size_bytes: int
+    sparse_bytes: int
 
 
 class OfferRequest(SwapRequest):

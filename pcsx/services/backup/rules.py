@@ -6,6 +6,7 @@ nothing but the repository.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Iterable, Sequence
 from typing import Final, NamedTuple
 
@@ -45,8 +46,21 @@ class Backup(NamedTuple):
     @property
     def size_bytes(self) -> int:
         """The space that its files need."""
-        text = self.read_tag("bytes")
+        return self._read_number("bytes")
+
+    @property
+    def sparse_bytes(self) -> int:
+        """The same without the holes in sparse files."""
+        return self._read_number("sparse") or self.size_bytes
+
+    def _read_number(self, name: str) -> int:
+        text = self.read_tag(name)
         return int(text) if text.isdecimal() else 0
+
+
+def parse_restic_version(output: str) -> tuple[int, int] | None:
+    match = re.match(r"restic (\d+)\.(\d+)", output)
+    return (int(match[1]), int(match[2])) if match else None
 
 
 def list_complete(backups: Iterable[Backup], app: str) -> list[Backup]:

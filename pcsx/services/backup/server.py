@@ -55,16 +55,17 @@ def _build_handler(
 def _fetch_backup(channel: Channel, sets: DataSets, request: FetchBackupRequest) -> None:
     repository = Repository(request["location"], request["secrets"], request["host"])
     name = f"restore-{request['request']}"
+    needed_bytes = request["sparse_bytes"] if repository.restores_holes else request["size_bytes"]
 
     with sets.creating(name) as path:
-        sets.require_space(request["size_bytes"])
+        sets.require_space(needed_bytes)
         used_bytes = shutil.disk_usage(path).used
 
         # This also ends the work once the command is gone, or the service needs the space.
         def report() -> None:
             sets.require_space(0)
             done_bytes = max(0, shutil.disk_usage(path).used - used_bytes)
-            channel.send_progress(f"{done_bytes >> 20} of {request['size_bytes'] >> 20} MiB")
+            channel.send_progress(f"{done_bytes >> 20} of {needed_bytes >> 20} MiB")
 
         repository.restore(request["backup"], request["directories"], path, report)
         label = new_label(

@@ -9,8 +9,10 @@ from pathlib import Path
 import pytest
 
 from pcsx.errors import Failed
+from pcsx.services.backup.rules import Backup
 from pcsx.services.backup.runner import restic
 from pcsx.services.backup.runner.restic import Repository
+from pcsx.services.volume.agent.data_sets import measure_allocated_bytes
 from tests.waiting import until
 
 pytestmark = [
@@ -64,3 +66,16 @@ def test_restore_finds_a_name_with_wildcards_and_fails_on_damage(repository, tmp
     pack.write_bytes(bytes(pack.stat().st_size))
     with pytest.raises(Failed, match="restic restore has failed"):
         repository.restore(id, ["/data"], str(tmp_path / "bad"))
+
+
+def test_restored_sparse_file_needs_no_more_space_than_was_counted(repository, tmp_path):
+    with open(tmp_path / "data/disk.img", "wb") as file:
+        file.truncate(50 << 20)
+    id, size_bytes = repository.back_up(str(tmp_path), ["./data"])
+    backup = Backup(id, id, 0, (f"bytes={size_bytes}", f"sparse={1 << 20}"))
+    (tmp_path / "restored").mkdir()
+
+    repository.restore(id, ["/data"], str(tmp_path / "restored"))
+
+    used_bytes = measure_allocated_bytes(str(tmp_path / "restored/data/disk.img"))
+    assert 0 <= repository.count_needed_bytes(backup) - used_bytes <= 1 << 20

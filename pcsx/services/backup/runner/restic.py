@@ -17,12 +17,13 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from datetime import datetime
+from functools import cached_property
 from typing import Final, NotRequired, TypedDict
 
 from pcsx.errors import Failed
 from pcsx.services.backup.config import PASSWORD, SECRET_PREFIX
 from pcsx.services.backup.definition import FORMAT, SavedDefinition, definition_path
-from pcsx.services.backup.rules import OWN_TAG, Backup
+from pcsx.services.backup.rules import OWN_TAG, Backup, parse_restic_version
 from pcsx.services.backup.workspace import STAGING_ROOT
 from pcsx.system.programs import ProgramResult, run_program
 from pcsx.text.redact import masked
@@ -35,6 +36,7 @@ _LOCK_WAIT_S: Final = 35 * 60
 _LOCK_POLL_S: Final = 5
 _REASON_MAX: Final = 300
 _BLOCK_BYTES: Final = 4096
+_SPARSE_SINCE: Final = (0, 15)
 _AS_HOST: Final = (
     "import os, socket, sys; socket.sethostname(sys.argv[1]); os.nice(10); "
     "os.execvp(sys.argv[2], sys.argv[2:])"
@@ -172,6 +174,15 @@ class Repository:
         if process.returncode:
             raise Failed(f"restic cannot read {path} from the backup {backup.short_id}")
 
+    @cached_property
+    def restores_holes(self) -> bool:
+        """Whether sparse files stay sparse. Otherwise a restore allocates their whole size."""
+        version = parse_restic_version(self._run("version"))
+        return version is not None and version >= _SPARSE_SINCE
+
+    def count_needed_bytes(self, backup: Backup) -> int:
+        return backup.sparse_bytes if self.restores_holes else backup.size_bytes
+
     def restore(
         self,
         id: str,
@@ -182,6 +193,8 @@ class Repository:
         """Restore *paths* below the directory *target*. An error of *keep_alive* ends that."""
         includes = ["--include=" + re.sub(r"[*?[\\]", r"\\\g<0>", path) for path in paths]
         words = ["restore", id, "--target=.", *includes]
+        if self.restores_holes:
+            words.append("--sparse")
 
         # The lock keeps retention from removing this backup. But neither a stale lock nor a
         # read-only repository may prevent a restore, and restic verifies what it reads.

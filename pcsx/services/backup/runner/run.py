@@ -37,6 +37,7 @@ from pcsx.services.job.rules import with_failure_reason
 from pcsx.services.job.runner.calendar import list_due_times
 from pcsx.services.job.runner.record import update_record
 from pcsx.services.ocf.call import ActionFailed
+from pcsx.services.volume.agent.data_sets import measure_allocated_bytes
 from pcsx.services.volume.agent.founding import has_files
 from pcsx.text.redact import masked
 
@@ -147,8 +148,10 @@ class BackupRun:
             paths = [f".{path}" for path in spec.directories]
             paths += [*dumps, *contents.write_definition(state, self._store)]
             id, size_bytes = self._repository.back_up(root, [*options, "--", *paths])
+            sparse_bytes = measure_allocated_bytes(*(os.path.join(root, path) for path in paths))
 
-        tags = [rules.COMPLETE, f"revision={state.service.running.number}", f"bytes={size_bytes}"]
+        tags = [rules.COMPLETE, f"revision={state.service.running.number}"]
+        tags += [f"bytes={size_bytes}", f"sparse={sparse_bytes}"]
         self._repository.add_tags(id, [*tags, rules.EMPTY] if is_empty else tags)
 
         # restic only warns if it cannot find the snapshot to tag.
@@ -219,7 +222,7 @@ class BackupRun:
         paths = [*places, *(release["path"] for release in releases)]
         self._create_directory(self._test_root)
         if paths:
-            require_space(self._test_root, backup.size_bytes * 11 // 10)
+            require_space(self._test_root, self._repository.count_needed_bytes(backup) * 11 // 10)
             self._repository.restore(backup.id, paths, str(self._test_root))
 
         if self.settings.check:

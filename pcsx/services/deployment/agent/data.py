@@ -13,9 +13,13 @@ from pcsx.services.deployment.agent.accounts import find_uid
 from pcsx.services.deployment.agent.gate import ClientGate
 from pcsx.services.deployment.config import Deployment
 from pcsx.services.ocf.call import ActionFailed
-from pcsx.services.volume.agent.data_sets import NEXT_COPY, DataSets, new_label
+from pcsx.services.volume.agent.data_sets import (
+    NEXT_COPY,
+    DataSets,
+    measure_allocated_bytes,
+    new_label,
+)
 from pcsx.services.volume.agent.directories import is_mounted
-from pcsx.services.volume.agent.programs import run
 from pcsx.services.volume.kept_data import DataSet, choose_swap, find_last_revision
 from pcsx.services.volume.settings import DATA_SETS, RUN_DIRECTORY, mount_root
 from pcsx.system.files import sync_file_system
@@ -36,15 +40,6 @@ def _list_replaceable(sets: DataSets) -> list[DataSet]:
     return [data for data in sets.list() if not find_last_revision(data)]
 
 
-def _measure_bytes(*paths: str) -> int:
-    if not paths:
-        return 0
-
-    # Files come and go while the program is running.
-    output = run("du", "--summarize", "--total", "--block-size=1", "--", *paths, accepted=(0, 1))
-    return int(output.splitlines()[-1].split()[0])
-
-
 def _needs_copy(deployment: Deployment) -> bool:
     """A copy that is still gated stays, because a failure returns to before the first deploy."""
     sets = DataSets(deployment.volume)
@@ -60,8 +55,8 @@ def prepare_copy(deployment: Deployment) -> None:
     sets = DataSets(deployment.volume)
     directories = [item for item in deployment.data if os.path.isdir(sets.root + item)]
     with sets.creating(NEXT_COPY) as path:
-        live_bytes = _measure_bytes(*(sets.root + item for item in directories))
-        _make_room(sets, live_bytes - _measure_bytes(path))
+        live_bytes = measure_allocated_bytes(*(sets.root + item for item in directories))
+        _make_room(sets, live_bytes - measure_allocated_bytes(path))
         sets.update_next_copy(directories, is_running=True)
         os.utime(os.path.dirname(path))
         sync_file_system(path)
@@ -70,7 +65,8 @@ def prepare_copy(deployment: Deployment) -> None:
 def _make_room(sets: DataSets, needed_bytes: int) -> None:
     """The deploy can still be refused, so the last copy goes only if its space is needed."""
     replaceable = _list_replaceable(sets)
-    sets.require_space(needed_bytes - _measure_bytes(*(data["path"] for data in replaceable)))
+    freed_bytes = measure_allocated_bytes(*(data["path"] for data in replaceable))
+    sets.require_space(needed_bytes - freed_bytes)
 
     try:
         sets.require_space(needed_bytes)

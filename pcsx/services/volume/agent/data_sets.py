@@ -175,6 +175,15 @@ class DataSets:
         sync_file_system(self.root)
 
 
+def measure_allocated_bytes(*paths: str) -> int:
+    if not paths:
+        return 0
+
+    # Files come and go while the program is running.
+    output = run("du", "--summarize", "--total", "--block-size=1", "--", *paths, accepted=(0, 1))
+    return int(output.splitlines()[-1].split()[0])
+
+
 def _read_set(directory: str) -> DataSet:
     with open(f"{directory}/{_LABEL}") as stream:
         label = decode(SetLabel, json.load(stream))

@@ -137,6 +137,7 @@ class LiveData:
             backup=saved.backup.id,
             directories=list(saved.spec.directories),
             size_bytes=saved.backup.size_bytes,
+            sparse_bytes=saved.backup.sparse_bytes,
         )
 
     # A rollback

@@ -150,7 +150,8 @@ def place_data(run: Run, saved: SavedApplication, prefix: str = "") -> None:
 
     # A full disk would stop this node.
     first = Path(prefix + saved.spec.directories[0])
-    require_space(next(filter(Path.exists, first.parents)), saved.backup.size_bytes)
+    needed_bytes = saved.repository.count_needed_bytes(saved.backup)
+    require_space(next(filter(Path.exists, first.parents)), needed_bytes)
 
     for directory in saved.spec.directories:
         run.progress({"text": f"Fetching {directory}"})
