@@ -100,6 +100,14 @@ def test_backup_needs_a_password_and_is_a_problem_until_one_is_complete(cluster:
     assert list_problems(cluster) == set() and fetch(cluster)["pid"] == pid
 
 
+def test_password_that_does_not_open_the_backups_is_refused(cluster: Cluster):
+    line = f"echo typo | {PCSX} app secret set shop BACKUP_PASSWORD"
+    refused = on_first(cluster, line, check=False)
+
+    assert refused.status == 1 and "restic key passwd" in refused.err
+    assert "BACKUP_PASSWORD" in pcsx(cluster, "app secret list shop").out.splitlines()
+
+
 def test_directory_that_the_next_node_lacks_is_not_created(cluster: Cluster):
     move(cluster)
     failed = pcsx(cluster, "backup now shop", check=False)

@@ -8,7 +8,7 @@ from pcsx.apps.configured import ResourceIndex
 from pcsx.cib.edit.read import every_parameter
 from pcsx.cib.editable import seal, unseal
 from pcsx.services.deployment.config import SECRETS_SET, secret_property
-from pcsx.shell.services.app.secret_commands import normalize_secret
+from pcsx.shell.services.app.secret_values import normalize_secret
 from tests.apps.file_support import apply, must_apply, refuse
 
 SHOP = """\

@@ -2,12 +2,6 @@
 
 from __future__ import annotations
 
-import getpass
-import hashlib
-import os
-import sys
-from typing import Final
-
 from pcsx.apps.configured import ResourceIndex
 from pcsx.change.intent import Intent
 from pcsx.cib.document import Cib
@@ -15,18 +9,17 @@ from pcsx.cib.editable import unseal
 from pcsx.common.app_environment import APP_ID
 from pcsx.errors import Failed, Finding, PcsxError
 from pcsx.services.app.build import AppSpec
+from pcsx.services.backup.config import PASSWORD, SECRET_PREFIX
 from pcsx.services.deployment import config
 from pcsx.services.deployment.config import SALT_BYTES, SECRETS_SET
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 from pcsx.shell.editing.session import Session
+from pcsx.shell.services.app.secret_values import prepare_upload, read_secret
 from pcsx.shell.services.recipes.catalog import find_by_id
 from pcsx.shell.services.recipes.change import ServiceChange
-from pcsx.shell.services.recipes.shipping import Shipper, Upload
-
-SECRET_BYTES_MAX: Final = 64 << 10
-"""Linux limits a variable to 128 KiB."""
+from pcsx.shell.services.recipes.shipping import Shipper
 
 command = CommandGroup(
     "secret",
@@ -56,32 +49,6 @@ def _parse_words(words: list[str]) -> tuple[str, str]:
     return app, name
 
 
-def _read_value(name: str) -> bytes:
-    if sys.stdin.isatty():
-        value = getpass.getpass(f"Value of {name}: ").encode(errors="surrogateescape")
-    else:
-        value = sys.stdin.buffer.read(SECRET_BYTES_MAX + 1)
-    if len(value) > SECRET_BYTES_MAX:
-        text = f"a secret cannot be larger than {SECRET_BYTES_MAX >> 10} KiB"
-        raise Failed(text, "Install it with the key files.")
-
-    value = normalize_secret(value)
-    # It is far more likely a command that has failed, in a pipe.
-    if not value:
-        raise Failed(f"the value of {name} is empty", "Nothing was changed.")
-    return value
-
-
-def normalize_secret(value: bytes) -> bytes:
-    """Return a line of text without what an editor or `echo` has added. Anything else stays."""
-    encoding = "utf-16" if value.startswith((b"\xff\xfe", b"\xfe\xff")) else "utf-8-sig"
-    try:
-        line = value.decode(encoding).rstrip("\r\n")
-    except UnicodeDecodeError:
-        return value
-    return line.encode() if line.isprintable() else value
-
-
 def _find_spec(configured: ResourceIndex, app: str) -> AppSpec | None:
     found = find_by_id(app, configured)
     return found[1].spec if found and isinstance(found[1].spec, AppSpec) else None
@@ -100,7 +67,7 @@ def set_secret(run: Run, words: list[str]) -> None:
     """
     app, name = _parse_words(words)
     run.live_only("the secrets are stored on the nodes")
-    value = _read_value(name)
+    value = read_secret(name)
 
     session = Session(run)
     change = ServiceChange(run, session)
@@ -108,6 +75,11 @@ def set_secret(run: Run, words: list[str]) -> None:
     in_use = spec.secret_digests.get(name, "") if spec else ""
     property_name = config.secret_property(app, name)
     staged = config.list_staged_secrets(session.base).get(property_name, "")
+
+    if spec and spec.backup_entries and name == PASSWORD and staged:
+        from pcsx.shell.services.backup.password import check_new_password
+
+        run.judge(check_new_password(run, app, value))
 
     digest = _store(run, change.shipper, name, value, [in_use, staged])
     change.configured.set_property(SECRETS_SET, property_name, digest)
@@ -117,7 +89,7 @@ def set_secret(run: Run, words: list[str]) -> None:
         values = service.running.values
         resolved = change.read_inputs(recipe, values, service, rereads=(), secrets={name: digest})
         change.update(recipe, service, values, resolved, f"secret {name}")
-    elif spec:
+    elif spec and not name.startswith(SECRET_PREFIX):
         run.note(f"{app} does not use {name} yet. Add it to the key secrets.")
 
     change.complete()
@@ -134,10 +106,9 @@ def _store(run: Run, shipper: Shipper, name: str, value: bytes, present: list[st
         if content is not None and content[SALT_BYTES:] == value:
             return digest
 
-    content = os.urandom(SALT_BYTES) + value
-    digest = hashlib.sha256(content).hexdigest()
+    digest, upload = prepare_upload(name, value)
     if shipper.is_active:
-        shipper.uploads[digest] = Upload(name, len(content), lambda: [content])
+        shipper.uploads[digest] = upload
         shipper.upload()
         run.judge(_describe_unsent(*item) for item in shipper.replicate([digest]).items())
     return digest
@@ -158,9 +129,12 @@ def list_secrets(run: Run, words: list[str]) -> None:
     """
     app = words[0]
     spec = _find_spec(ResourceIndex(unseal(run.cib())), app)
-    used = spec.secrets if spec else ()
+    staged = _list_staged(run.cib(), app)
+    used = [*spec.secrets] if spec else []
+    if spec and spec.backup_entries:
+        used += (name for name in staged if name.startswith(SECRET_PREFIX))
 
-    names = sorted({*used, *_list_staged(run.cib(), app)})
+    names = sorted({*used, *staged})
     run.give([{"name": name, "is_used": name in used} for name in names])
     for name in names:
         run.print(name if name in used else f"{name} (not used)")
@@ -189,6 +163,9 @@ def delete_secret(run: Run, words: list[str]) -> None:
     spec = _find_spec(configured, app)
     if spec and name in spec.secrets:
         raise Failed(f"{app} is using the secret {name}", "Remove it from the key secrets first.")
+    if spec and spec.backup_entries and name == PASSWORD:
+        text = f"no backup of {app} can be taken or restored without {name}"
+        raise Failed(text, "Remove the key backup first.")
     if name not in _list_staged(session.base, app):
         if run.is_settled(f"{app} has no secret {name}"):
             return

@@ -16,7 +16,7 @@ from pcsx.services.backup.runner.restic import Repository
 from pcsx.services.deployment.config import SALT_BYTES
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
-from pcsx.shell.services.app.secret_commands import SECRET_BYTES_MAX, normalize_secret
+from pcsx.shell.services.app.secret_values import SECRET_BYTES_MAX, normalize_secret
 
 
 def read_cluster_id(run: Run) -> str:

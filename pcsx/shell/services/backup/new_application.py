@@ -23,7 +23,7 @@ from pcsx.errors import Failed, Finding
 from pcsx.files.peers import FilePeers
 from pcsx.files.store import require_space
 from pcsx.services.app.build import AppSpec
-from pcsx.services.backup.config import list_backup_secrets
+from pcsx.services.backup.config import PASSWORD, list_backup_secrets
 from pcsx.services.backup.definition import list_jobs
 from pcsx.services.deployment.config import SECRETS_SET, Account, secret_property
 from pcsx.services.volume.agent.processes import describe_process, find_writers
@@ -34,6 +34,7 @@ from pcsx.services.volume.readiness import GROUPS, USERS, OwnerKind, look_up, pa
 from pcsx.shell.agents.machine_facts import facts_of, local_facts
 from pcsx.shell.core.run import Run
 from pcsx.shell.editing.session import Session
+from pcsx.shell.services.app.secret_values import prepare_upload
 from pcsx.shell.services.backup.live_data import confirm
 from pcsx.shell.services.backup.plain_files import fetched
 from pcsx.shell.services.backup.saved import SavedApplication, list_restored_keys
@@ -85,7 +86,10 @@ def require_no_volume(run: Run, spec: AppSpec, directories: Sequence[str]) -> No
         find_overlap(directories, volume.directories) for volume in find_volumes(run.cib())
     )
     if is_configured or survey.find_former_volume():
-        hint = f"Create {spec.id} again, which gets that volume, and then restore it."
+        hint = (
+            f"Bring {spec.id} back with pcsx apply or pcsx undo. It gets that volume with its "
+            "data, and can then be restored."
+        )
         raise Failed(f"the nodes still have a volume with the directories of {spec.id}", hint)
 
 
@@ -106,10 +110,15 @@ def _check_addresses(spec: AppSpec) -> Iterator[Finding]:
 
 def _stage_secrets(change: ServiceChange, saved: SavedApplication) -> None:
     app = saved.service.id
-    for name, digest in {
-        **saved.spec.secret_digests,
-        **list_backup_secrets(saved.cib, app),
-    }.items():
+    digests = {**saved.spec.secret_digests, **list_backup_secrets(saved.cib, app)}
+
+    # The backup has the password of its time, which may no longer open the repository.
+    digests[PASSWORD], upload = prepare_upload(
+        PASSWORD, os.fsencode(saved.repository.secrets[PASSWORD])
+    )
+    change.shipper.uploads[digests[PASSWORD]] = upload
+
+    for name, digest in digests.items():
         change.configured.set_property(SECRETS_SET, secret_property(app, name), digest)
 
 

@@ -1,0 +1,48 @@
+"""Read a secret's value from the user, and give it the form in which the nodes store it."""
+
+from __future__ import annotations
+
+import getpass
+import hashlib
+import os
+import sys
+from typing import Final
+
+from pcsx.errors import Failed
+from pcsx.services.deployment.config import SALT_BYTES
+from pcsx.shell.services.recipes.shipping import Upload
+
+SECRET_BYTES_MAX: Final = 64 << 10
+"""Linux limits a variable to 128 KiB."""
+
+
+def read_secret(name: str) -> bytes:
+    if sys.stdin.isatty():
+        value = getpass.getpass(f"Value of {name}: ").encode(errors="surrogateescape")
+    else:
+        value = sys.stdin.buffer.read(SECRET_BYTES_MAX + 1)
+    if len(value) > SECRET_BYTES_MAX:
+        text = f"a secret cannot be larger than {SECRET_BYTES_MAX >> 10} KiB"
+        raise Failed(text, "Install it with the key files.")
+
+    value = normalize_secret(value)
+    # It is far more likely a command that has failed, in a pipe.
+    if not value:
+        raise Failed(f"the value of {name} is empty", "Nothing was changed.")
+    return value
+
+
+def normalize_secret(value: bytes) -> bytes:
+    """Return a line of text without what an editor or `echo` has added. Anything else stays."""
+    encoding = "utf-16" if value.startswith((b"\xff\xfe", b"\xfe\xff")) else "utf-8-sig"
+    try:
+        line = value.decode(encoding).rstrip("\r\n")
+    except UnicodeDecodeError:
+        return value
+    return line.encode() if line.isprintable() else value
+
+
+def prepare_upload(name: str, value: bytes) -> tuple[str, Upload]:
+    """Return the digest and the object. Its salt keeps the digest from giving the value away."""
+    content = os.urandom(SALT_BYTES) + value
+    return hashlib.sha256(content).hexdigest(), Upload(name, len(content), lambda: [content])

@@ -1,0 +1,31 @@
+"""Keep a new `BACKUP_PASSWORD` from replacing the only one that opens the backups."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+
+from pcsx.errors import Failed, Finding
+from pcsx.protocol import GetJobRecord
+from pcsx.services.backup.config import PASSWORD
+from pcsx.services.backup.runner.restic import Repository
+from pcsx.shell.core.run import Run
+from pcsx.shell.services.backup import lookup
+
+
+def check_new_password(run: Run, app: str, value: bytes) -> Iterator[Finding]:
+    record = run.source.call(GetJobRecord(lookup.require_backup_job(run, app)))["record"]
+    if not (record and "backup" in record and record["backup"]["completed_s"]):
+        return
+
+    present = lookup.open_repository(run, app)
+    secrets = {**present.secrets, PASSWORD: os.fsdecode(value)}
+    if secrets == present.secrets:
+        return
+
+    try:
+        Repository(present.location, secrets).list_backups()
+    except Failed as error:
+        text = f"the backups of {app} cannot be opened with this password, as {error}"
+        hint = "To change the password, first run restic key passwd on the repository."
+        yield Finding.error("recipe-value", PASSWORD, text, hint=hint, force="recipe-value")
