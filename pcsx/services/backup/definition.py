@@ -9,7 +9,7 @@ from pcsx.apps.configured import ResourceIndex
 from pcsx.apps.stored import StoredService, find_service
 from pcsx.errors import Failed
 from pcsx.services.app.build import AppSpec
-from pcsx.services.backup.workspace import STAGING_ROOT
+from pcsx.services.backup.places import STAGING_ROOT
 from pcsx.services.deployment.config import Deployment
 
 FORMAT: Final = 1

@@ -4,8 +4,7 @@ import os
 
 import pytest
 
-from pcsx.services.backup import workspace
-from pcsx.services.backup.runner import actions
+from pcsx.services.backup.runner import actions, workspace
 from pcsx.services.ocf.call import FAILED, NOT_RUNNING, OK
 
 

@@ -6,10 +6,9 @@ from types import SimpleNamespace
 import pytest
 
 from pcsx.errors import Failed
-from pcsx.services.backup import workspace
 from pcsx.services.backup.config import BackupSettings
 from pcsx.services.backup.rules import Backup
-from pcsx.services.backup.runner import contents, run
+from pcsx.services.backup.runner import contents, run, workspace
 from pcsx.services.deployment.config import MigrationRecord
 from pcsx.services.ocf.call import ActionFailed
 

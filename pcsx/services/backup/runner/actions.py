@@ -9,7 +9,7 @@ from pathlib import Path
 
 from pcsx.client import socket_path
 from pcsx.files.places import find_run_dir
-from pcsx.services.backup.workspace import abandon_workspace
+from pcsx.services.backup.runner.workspace import abandon_workspace
 from pcsx.services.job.runner import actions as job_actions
 from pcsx.services.ocf.call import NOT_RUNNING, OK, get_parameter
 

@@ -23,8 +23,8 @@ from typing import Final, NotRequired, TypedDict
 from pcsx.errors import Failed
 from pcsx.services.backup.config import PASSWORD, SECRET_PREFIX
 from pcsx.services.backup.definition import FORMAT, SavedDefinition, definition_path
+from pcsx.services.backup.places import STAGING_ROOT
 from pcsx.services.backup.rules import OWN_TAG, Backup, parse_restic_version
-from pcsx.services.backup.workspace import STAGING_ROOT
 from pcsx.system.programs import ProgramResult, run_program
 from pcsx.text.redact import masked
 from pcsx.text.typed_json import decode

@@ -25,11 +25,12 @@ from pcsx.services.app.build import AppSpec
 from pcsx.services.backup import rules
 from pcsx.services.backup.config import PASSWORD, BackupSettings, list_backup_secrets
 from pcsx.services.backup.definition import dump_path
+from pcsx.services.backup.places import STAGING_ROOT, WORK_ROOT
 from pcsx.services.backup.rules import Backup
 from pcsx.services.backup.runner import contents
 from pcsx.services.backup.runner.hooks import run_hook
 from pcsx.services.backup.runner.restic import Repository, name_host
-from pcsx.services.backup.workspace import STAGING_ROOT, WORK_ROOT, remove_workspace
+from pcsx.services.backup.runner.workspace import remove_workspace
 from pcsx.services.compose.agent.migration import list_unit_settings
 from pcsx.services.compose.config import StackSettings
 from pcsx.services.deployment.config import SALT_BYTES

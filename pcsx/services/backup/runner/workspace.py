@@ -1,4 +1,4 @@
-"""The directories that a backup uses on its node, and their removal."""
+"""Remove the files that a run of a backup keeps on its node."""
 
 from __future__ import annotations
 
@@ -9,16 +9,9 @@ from pathlib import Path
 from typing import Final
 
 from pcsx.common.app_environment import APP_ID
+from pcsx.services.backup.places import STAGING_ROOT, WORK_ROOT
 from pcsx.system.detach import run_detached
 
-STAGING_ROOT: Final = "/run/pcsx-backups"
-"""All but the volume is below it, in a backup too. It is in memory, because of the secrets.
-
-Larger files are behind links to their directories. As absolute paths beside the volume's relative
-ones, restic would rename a common top directory to `var-1`.
-"""
-WORK_ROOT: Final = "/var/lib/pcsx-backups"
-"""It has the dump and the test of a backup while that is running."""
 _ABANDONED: Final = ".abandoned-"
 """No application's ID begins like that."""
 
