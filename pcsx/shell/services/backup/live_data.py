@@ -52,6 +52,8 @@ def confirm(run: Run, preview: list[str]) -> bool:
 
     for line in preview:
         run.print(line)
+    sys.stdout.flush()  # in a log, it would otherwise follow the restore's progress
+
     if run.flag("dry-run"):
         run.mark_changed()
         return False
