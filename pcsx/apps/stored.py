@@ -111,6 +111,13 @@ class StoredService:
         present = {name: value for name, value in self.running.values.items() if name in names}
         return earlier | present
 
+    def changes_only_lasting(self, values: Values, detected: Values) -> bool:
+        """Return whether such a revision differs from this one in nothing but `lasting_keys`."""
+        present = _list_texts(self.running.values)
+        if detected != self.running.detected or _list_texts(values) == present:
+            return False
+        return _list_texts(self.keep_lasting(values)) == present
+
     def has_values(self, values: Values) -> bool:
         """Return whether the current revision has these *values*, in any order or notation."""
         return _list_texts(values) == _list_texts(self.revisions[-1].values)

@@ -214,6 +214,23 @@ def test_change_has_a_trial_by_default_if_the_service_works(state, result, has_t
     assert (trial is not None) is has_trial
 
 
+def has_trial_after(shell, monkeypatch, words):
+    trial = {"id": "t4", "fallback": 1, "failures": []}
+    monkeypatch.setattr(TrialStarter, "begin", lambda *_, **__: trial)
+    shell.must(f"app set shop {words}")
+    return find_trial(ResourceIndex(unseal(shell.cib)), "shop") is not None
+
+
+def test_change_of_the_backups_alone_has_no_trial(shell, monkeypatch):
+    must_apply(shell, SHOP)
+    assert not has_trial_after(shell, monkeypatch, "backup.to=/mnt/vault")
+    assert has_trial_after(shell, monkeypatch, "backup.to=/mnt/other command=/bin/new")
+
+
+def test_change_of_the_backups_carries_on_an_unfinished_trial(shell, on_trial, monkeypatch):
+    assert has_trial_after(shell, monkeypatch, "backup.to=/mnt/vault")
+
+
 def test_watcher_rolls_back_a_failure_but_passes_no_revision_at_first_sight(state, monkeypatch):
     verdicts = []
     watcher = server.TrialWatcher()

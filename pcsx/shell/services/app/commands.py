@@ -204,11 +204,11 @@ def rollback(run: Run, words: list[str]) -> None:
 
 def _choose_values(service: StoredService, target: Revision) -> Values:
     values = service.keep_irreversible(target.values)
-    kept = service.keep_lasting(values)
 
     # A rollback that would change nothing else is meant for the lasting keys.
-    is_same = service.load(target._replace(values=kept)) == service.spec
-    return values if is_same else kept
+    if service.changes_only_lasting(values, target.detected):
+        return values
+    return service.keep_lasting(values)
 
 
 def _find_revision(service: StoredService, number: str) -> Revision:

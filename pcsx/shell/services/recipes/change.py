@@ -217,7 +217,9 @@ class ServiceChange:
         revisions = planned.previous.list_revisions_before(values, now) if planned.previous else []
         number = revisions[-1].number + 1 if revisions else 1
         if has_trial and revisions and planned.previous:
-            planned.trial = self._begin_trial(planned, planned.previous, revisions[-1].number)
+            planned.trial = self._begin_trial(
+                planned, values, planned.previous, revisions[-1].number
+            )
         if declared is None and planned.previous:
             declared = planned.previous.find_declared(values)
 
@@ -230,14 +232,22 @@ class ServiceChange:
         self.configured.remove_meta(id, ROLLED_BACK)
 
     def _begin_trial(
-        self, planned: PlannedService, previous: StoredService, running_number: int
+        self, planned: PlannedService, values: Values, previous: StoredService, running_number: int
     ) -> RevisionTrial | None:
+        from pcsx.apps.trials import find_watched_trial  # the scheduler is slow to load
+
         spec = planned.spec
         if not (isinstance(spec, ServiceSpec) and spec.can_return_to(previous.spec)):
             return None
         # Even a revision that changes no resource must carry on the trial of the one before.
         if not (planned.merge.has_changed or previous.revisions[-1].trial):
             return None
+
+        # Such a change must not get the blame for a crash, but one before it may deserve that.
+        if previous.changes_only_lasting(values, planned.detected):
+            watched = find_watched_trial(self.configured, spec.id)
+            if watched is None or watched.passed_s:
+                return None
 
         is_reload = spec.is_reloaded_after(previous.spec)
         return self._trials.begin(spec.id, self.configured, running_number, is_reload=is_reload)
