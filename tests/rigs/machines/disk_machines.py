@@ -95,6 +95,7 @@ def start(node):
     card = f"eth0=tuntap,{tap},{mac}"
     if settings["kernel"]:
         card = f"vec0:transport=tap,ifname={tap},mac={mac},vec=0"
+        sh(f"ip -n {NETNS} link set {tap} gso_max_segs 1")  # that card drops larger frames
 
     kernel = kernel_command(settings["has_write_cache"], settings["kernel"])
     words = (
