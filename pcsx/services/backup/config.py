@@ -25,6 +25,7 @@ DEFAULTS: Final = {
     "test_every": "7d",
     "timeout": "12h",
 }
+_RECENT_S: Final = 2 * 86400
 _PERIODS: Final = {
     "": "last",
     "h": "hourly",
@@ -44,6 +45,12 @@ class BackupSettings(NamedTuple):
     test_every_s: int
     """0 if a backup is tested only on request."""
     timeout_s: int
+
+    @property
+    def recent_s(self) -> int:
+        """The time from which all backups stay, unless the user has given their number."""
+        has_number = any(option.startswith("--keep-last=") for option in self.keep_options)
+        return 0 if has_number else _RECENT_S
 
     @classmethod
     def parse(cls, params: Mapping[str, str]) -> BackupSettings:
@@ -84,10 +91,6 @@ def _parse_keep(text: str) -> tuple[str, ...]:
         if match is None or _PERIODS[match[2]] in counts:
             raise ValueError("keep must be counts of hours to years, such as 24h,7d,4w,12m,2y")
         counts[_PERIODS[match[2]]] = match[1]
-
-    # Otherwise the backup after an accident would replace those of today and yesterday.
-    if "last" not in counts:
-        counts["within"] = "2d"
     return tuple(f"--keep-{period}={count}" for period, count in counts.items())
 
 

@@ -105,10 +105,11 @@ def test_invalid_backup_is_refused(shell, value, text):
 
 def test_calendar_retention_keeps_today_and_yesterday():
     def parse(keep):
-        return BackupSettings.parse({"to": "/a", "keep": keep}).keep_options
+        settings = BackupSettings.parse({"to": "/a", "keep": keep})
+        return settings.keep_options, settings.recent_s
 
-    assert parse("7d, 12m") == ("--keep-daily=7", "--keep-monthly=12", "--keep-within=2d")
-    assert parse("3") == ("--keep-last=3",)
+    assert parse("7d, 12m") == (("--keep-daily=7", "--keep-monthly=12"), 2 * 86400)
+    assert parse("3") == (("--keep-last=3",), 0)
 
 
 def test_volume_without_a_backup_alerts_until_that_is_accepted(shell):

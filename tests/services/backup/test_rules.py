@@ -7,6 +7,10 @@ import pytest
 from pcsx.errors import Failed
 from pcsx.services.backup.rules import Backup, choose_backup, choose_expired, list_complete
 
+HOUR = 3600
+DAY = 24 * HOUR
+NOW = 100 * DAY
+
 
 def backup(time_s, *tags, cluster="own", app="shop", is_complete=True):
     tags = (f"app={app}", f"cluster={cluster}", *tags, *["complete"] * is_complete)
@@ -14,13 +18,14 @@ def backup(time_s, *tags, cluster="own", app="shop", is_complete=True):
 
 
 def choose(*backups, until_s=math.inf):
-    chosen = choose_backup(list_complete(backups, "shop"), "own", until_s)
+    chosen = choose_backup(list_complete(backups, "shop"), "own", until_s, NOW)
     return chosen and chosen.time_s
 
 
-def expire_all(*backups):
+def expire_all(*backups, recent_s=0):
     """Return what is removed if the policy wants none of *backups*."""
-    expired = choose_expired(backups, "shop", "own", {item.id for item in backups})
+    ids = {item.id for item in backups}
+    expired = choose_expired(backups, "shop", "own", ids, now_s=NOW, recent_s=recent_s)
     return [item.time_s for item in expired]
 
 
@@ -57,5 +62,31 @@ def test_empty_backups_displace_none_with_data():
 
 def test_partial_backup_is_removed_only_beside_a_complete_one():
     partial = backup(2, is_complete=False)
-    assert choose_expired([backup(1), partial], "shop", "own", ()) == [partial]
+    assert choose_expired([backup(1), partial], "shop", "own", (), now_s=NOW, recent_s=0) == [
+        partial
+    ]
     assert expire_all(partial) == []
+
+
+def test_retention_spares_all_recent_backups():
+    backups = [backup(NOW - hours * HOUR) for hours in (50, 47, 30, 12, 0)]
+    assert expire_all(*backups, recent_s=2 * DAY) == [NOW - 50 * HOUR]
+
+
+def test_clock_that_jumps_ahead_expires_no_recent_backup():
+    before = [backup(NOW - 40 * DAY - hours * HOUR) for hours in (2, 1, 0)]
+    assert expire_all(*before, backup(NOW), recent_s=2 * DAY) == []
+
+
+def test_backup_from_the_future_displaces_neither_the_newest_nor_the_last_tested():
+    backups = (backup(1, "tested"), backup(2), backup(NOW), backup(NOW + DAY, "tested"))
+    assert expire_all(*backups) == [2, NOW + DAY]
+
+
+def test_restore_does_not_take_a_backup_from_the_future_for_the_newest():
+    backups = (backup(NOW), backup(NOW + DAY))
+    with pytest.raises(Failed, match="in the future"):
+        choose(*backups)
+
+    assert choose(*backups, until_s=NOW) == NOW
+    assert choose(backup(NOW), backup(NOW + 60)) == NOW + 60

@@ -1,5 +1,6 @@
 """A run counts only if everything has worked. restic and the cluster are stand-ins."""
 
+import time
 from contextlib import contextmanager
 from types import SimpleNamespace
 
@@ -60,7 +61,7 @@ class Vault:
 
     def perform(self):
         backup = object.__new__(run.BackupRun)
-        backup.settings = BackupSettings.parse({"to": "/vault", "test_every": "1s"})
+        backup.settings = BackupSettings.parse({"to": "/vault", "test_every": "1s", "keep": "1"})
         vars(backup).update(_app="shop", _cluster="own", _tags=(), _resource="", _store=None)
         vars(backup).update(_repository=self, _restore_and_check=lambda *_: self._step("test"))
         backup.perform()
@@ -99,8 +100,15 @@ def test_failed_test_fails_the_run_and_removes_nothing(vault):
         with pytest.raises(Failed, match="its test has failed"):
             vault.perform()
 
+    assert "failed-test" in vault.tags["3"] and "failed-test" not in vault.tags["1"]
     record = vault.record["backup"]
     assert ([*vault.tags], record["completed_s"], record["tested_s"]) == (["1", "2", "3"], 3, 1)
+
+
+def test_clock_that_was_ahead_puts_off_no_test(vault):
+    vault.record["backup"]["tested_s"] = int(time.time()) + 86400
+    vault.perform()
+    assert "tested" in vault.tags["2"]
 
 
 def test_repository_that_has_vanished_is_not_created_again(vault):

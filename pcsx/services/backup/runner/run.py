@@ -8,6 +8,7 @@ import signal
 import sys
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 from typing import Final, NoReturn
 
@@ -123,7 +124,10 @@ class BackupRun:
         except Failed as error:
             # The destination may be a disk that is not mounted on this node.
             if self._read_record()["completed_s"]:
-                hint = f"If the repository is lost, run: pcsx backup now {self._app} --init"
+                hint = (
+                    f"If its password has changed, set the secret {PASSWORD}. If it is lost, run: "
+                    f"pcsx backup now {self._app} --init"
+                )
                 raise Failed(str(error), hint) from None
 
             try:
@@ -196,13 +200,21 @@ class BackupRun:
     def _is_test_due(self) -> bool:
         record = self._read_record()
         interval_s = self.settings.test_every_s
-        return record["is_test_requested"] or 0 < interval_s <= time.time() - record["tested_s"]
+
+        # A clock that was ahead must not put off the next test.
+        age_s = abs(time.time() - record["tested_s"])
+        return record["is_test_requested"] or 0 < interval_s <= age_s
 
     def _test(self, backup: Backup, spec: AppSpec) -> None:
         try:
             self._restore_and_check(backup, spec)
         except Failed as error:
-            raise Failed(f"the backup is complete, but its test has failed, as {error}") from None
+            with suppress(Failed):  # it must not replace the error
+                self._repository.add_tags(backup.id, [rules.FAILED_TEST])
+
+            text = f"the backup is complete, but its test has failed, as {error}"
+            hint = "If restic check --read-data finds damage, set backup.to to a new repository."
+            raise Failed(text, hint) from None
         self._repository.add_tags(backup.id, [rules.TESTED])
 
         def record_test(_job: JobRecord, record: BackupRecord) -> None:
@@ -236,7 +248,15 @@ class BackupRun:
     def _remove_expired(self, backups: list[Backup]) -> None:
         tags = (*self._tags, rules.COMPLETE)
         unwanted = self._repository.list_unwanted(tags, self.settings.keep_options)
-        if expired := rules.choose_expired(backups, self._app, self._cluster, unwanted):
+        expired = rules.choose_expired(
+            backups,
+            self._app,
+            self._cluster,
+            unwanted,
+            now_s=time.time(),
+            recent_s=self.settings.recent_s,
+        )
+        if expired:
             self._repository.remove(backup.id for backup in expired)
             print(f"Removed {', '.join(backup.short_id for backup in expired)}", flush=True)
 

@@ -32,6 +32,7 @@ _REPOSITORY_OPTIONS: Final = {
     "from=REPOSITORY": "Use this restic repository, for example on a new cluster.",
     "password-file=FILE": "Read its password from this file.",
 }
+_REMARKS: Final = {rules.TESTED: "tested", rules.FAILED_TEST: "test failed", rules.EMPTY: "empty"}
 
 command = CommandGroup(
     "backup",
@@ -129,12 +130,13 @@ def _describe(backup: Backup) -> dict[str, object]:
         "bytes": backup.size_bytes,
         "cluster": backup.cluster,
         "is_tested": rules.TESTED in backup.tags,
+        "has_failed_test": rules.FAILED_TEST in backup.tags,
         "is_empty": rules.EMPTY in backup.tags,
     }
 
 
 def _format_line(backup: Backup, cluster: str) -> str:
-    remarks: list[str] = [tag for tag in (rules.TESTED, rules.EMPTY) if tag in backup.tags]
+    remarks = [text for tag, text in _REMARKS.items() if tag in backup.tags]
     if backup.cluster != cluster:
         remarks.append(f"from the cluster {backup.cluster[:8]}")
 

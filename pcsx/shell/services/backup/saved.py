@@ -6,6 +6,7 @@ import base64
 import math
 import os
 import re
+import time
 from collections.abc import Sequence
 from datetime import datetime
 from functools import partial
@@ -38,7 +39,7 @@ def find_backup(run: Run, backups: Sequence[Backup], app: str) -> Backup:
         backup = next((backup for backup, id in ids if id.startswith(text)), None)
     else:
         until_s = _parse_time_s(text) if text else math.inf
-        backup = rules.choose_backup(complete, read_cluster_id(run), until_s)
+        backup = rules.choose_backup(complete, read_cluster_id(run), until_s, time.time())
 
     if backup is None:
         condition = f" for --at={text}" if text else ""
@@ -67,8 +68,9 @@ class SavedApplication:
         backup = self.backup
         origin = "" if backup.cluster == read_cluster_id(run) else " by another cluster"
         emptiness = ", which has no data" if rules.EMPTY in backup.tags else ""
-        time = format_time(backup.time_s)
-        return f"the backup {backup.short_id} of {backup.app}, taken {time}{origin}{emptiness}"
+        failure = ", whose test has failed" if rules.FAILED_TEST in backup.tags else ""
+        taken = f"taken {format_time(backup.time_s)}{origin}"
+        return f"the backup {backup.short_id} of {backup.app}, {taken}{emptiness}{failure}"
 
     def read_backup_secrets(self) -> dict[str, str]:
         """Return what restic needs for the destination, such as the keys of an S3 bucket."""
