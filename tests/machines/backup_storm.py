@@ -8,9 +8,11 @@ live, unless the operation was meant to set it aside; then it must be kept on th
 from __future__ import annotations
 
 import argparse
+import itertools
+import math
 import random
 import time
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
 from typing import Final
 
 from tests.machines.backup_support import WAIT, BackedUpShop, backup_cluster
@@ -18,6 +20,7 @@ from tests.machines.rig import until
 from tests.machines.scenario import PATIENCE_S
 
 OPERATIONS: Final = ("backup", "restore", "deploy", "rollback")
+LIMIT_S: Final = 900
 
 
 class BackupStorm:
@@ -44,8 +47,8 @@ class BackupStorm:
         self.cluster.run(self.shop.prepare_deploy(str(self.version), node), node)
         return f"pcsx app rollback shop --with-data --yes {WAIT}"
 
-    def perform(self, operation: str) -> None:
-        """The first time, only measure how long *operation* takes."""
+    def perform(self, operation: str) -> bool:
+        """Return whether the power was cut during *operation*. If not, note its duration."""
         self.shop.find_standby()
         active = self.cluster.place("shop-server")
         node = self.random.choice([node for node in self.machines.nodes if node != active])
@@ -55,23 +58,26 @@ class BackupStorm:
         with self.shop.writer() as writer, ThreadPoolExecutor(1) as threads:
             writer.wait_for_a_success()
             began_s = time.monotonic()
-            ran = threads.submit(self.machines.run, node, command, check=False, timeout_s=900)
+            ran = threads.submit(self.machines.run, node, command, check=False, timeout_s=LIMIT_S)
 
-            delay_s = self.random.uniform(0.1, 1) * self.durations_s.get(operation, 0)
-            if delay_s:
-                time.sleep(delay_s)
+            delay_s = self.random.uniform(0.05, 0.95) * self.durations_s.get(operation, math.inf)
+            is_cut = not wait([ran], min(delay_s, LIMIT_S)).done
+            if is_cut:
                 self.machines.cut_power_at_once([active])
                 self.await_return(active, node)
+            else:
+                self.durations_s[operation] = time.monotonic() - began_s
             status = ran.result().status
-            self.durations_s.setdefault(operation, time.monotonic() - began_s)
 
             until(self.is_concluded, PATIENCE_S, "no revision is on trial", 3)
             self.cluster.run(f"pcsx status wait {PATIENCE_S}", node)
             writer.wait_for_a_success()
 
         outcome = self.check(operation, before, writer.acknowledged, has_succeeded=not status)
-        cut = f"cut at {delay_s:.1f} s" if delay_s else "no cut"
-        print(f"{operation}, {cut}: status {status}, {outcome}", flush=True)
+        cut = f"cut at {delay_s:.1f} of" if is_cut else "no cut in"
+        duration_s = self.durations_s[operation]
+        print(f"{operation}, {cut} {duration_s:.0f} s: status {status}, {outcome}", flush=True)
+        return is_cut
 
     def await_return(self, victim: str, survivor: str) -> None:
         # The cluster powers it on when it fences it.
@@ -118,8 +124,10 @@ def main() -> None:
             shop.create()
 
         storm = BackupStorm(shop, arguments.seed)
-        for number in range(len(operations) + arguments.cuts):
-            storm.perform(operations[number % len(operations)])
+        turns = itertools.cycle(operations)
+        cuts = 0
+        while cuts < arguments.cuts:
+            cuts += storm.perform(next(turns))
         cluster.run("pcsx backup now shop --test")
 
 
