@@ -26,7 +26,7 @@ def describe_run(run: JobRun) -> str:
         case "missed":
             return f"run of {when} was missed{reason}"
         case "running":
-            return f"run of {when} is in progress on {node}"
+            return f"run of {when} is in progress on {node}{reason}"
         case "interrupted":
             return f"run of {when} on {node} was cut short{reason}"
         case "skipped":

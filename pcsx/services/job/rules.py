@@ -226,8 +226,8 @@ def find_run(record: JobRecord, id: str) -> JobRun | None:
     return next((run for run in record["runs"] if run["id"] == id), None)
 
 
-def with_failure_reason(record: JobRecord, reason: str) -> JobRecord:
-    """Return *record* with the *reason* why the run in progress is about to fail."""
+def with_reason(record: JobRecord, reason: str) -> JobRecord:
+    """Return *record* with the *reason* why the run in progress is waiting, or about to fail."""
     run = last_started_run(record)
     if run is None or run["result"] != "running":
         return record

@@ -79,3 +79,23 @@ def test_restored_sparse_file_needs_no_more_space_than_was_counted(repository, t
 
     used_bytes = measure_allocated_bytes(str(tmp_path / "restored/data/disk.img"))
     assert 0 <= repository.count_needed_bytes(backup) - used_bytes <= 1 << 20
+
+
+def test_wait_for_the_lock_of_another_host_is_reported(repository, tmp_path, monkeypatch):
+    monkeypatch.setattr(restic, "_LOCK_POLL_S", 0)
+    id, _ = repository.back_up(str(tmp_path), ["--tag=pcsx", "./data"])
+    reasons = []
+
+    argv = ["restic", "backup", "--stdin"]
+    with subprocess.Popen(argv, env=repository._environment, stdin=subprocess.PIPE) as other:
+        locks = tmp_path / "vault/locks"
+        until(lambda: any(len(path.name) == 64 for path in locks.iterdir()), 60, "a lock")
+
+        def release(reason):
+            reasons.append(reason)
+            other.stdin.close()
+
+        repository.on_wait = release
+        repository.add_tags(id, ["complete"])
+
+    assert f"PID {other.pid}" in reasons[0] and reasons[1:] == [""]

@@ -34,6 +34,7 @@ _MAY_BE_LOCKED: Final = (1, 11)
 """The exit statuses for a lock, before and since restic 0.17.1."""
 _LOCK_WAIT_S: Final = 35 * 60
 _LOCK_POLL_S: Final = 5
+_WAITING: Final = "it is waiting for a lock, which expires 30 minutes after its process has died"
 _REASON_MAX: Final = 300
 _BLOCK_BYTES: Final = 4096
 _SPARSE_SINCE: Final = (0, 15)
@@ -78,6 +79,8 @@ class Repository:
         self.location = location
         self.secrets = secrets
         self._host = host
+        self.on_wait: Callable[[str], None] = lambda _reason: None
+        """It gets the reason for a wait, and "" once that is over."""
 
     @property
     def _environment(self) -> dict[str, str]:
@@ -110,20 +113,31 @@ class Repository:
 
     def _run_locking(self, *words: str, cwd: str = "/") -> str:
         """Run a command that needs a lock, once any other has been released or has gone stale."""
-        deadline_s = time.monotonic() + _LOCK_WAIT_S
-        pause_s = 0
-        while True:
+        result = self._try(*words, cwd=cwd)
+
+        # The lock may have been released just now, or be that of a lost node.
+        if result.returncode in _MAY_BE_LOCKED:
+            self.remove_stale_locks()
             result = self._try(*words, cwd=cwd)
-            if result.returncode not in _MAY_BE_LOCKED or time.monotonic() > deadline_s:
+        if not self._is_locked_out(result):
+            return _require_success(words[0], result)
+
+        self.on_wait(f"{_WAITING}. restic says: {_read_reason(result)}")
+        deadline_s = time.monotonic() + _LOCK_WAIT_S
+        while True:
+            time.sleep(_LOCK_POLL_S)
+            self.remove_stale_locks()
+            result = self._try(*words, cwd=cwd)
+            if time.monotonic() > deadline_s or not self._is_locked_out(result):
                 break
 
-            # The lock may have been released just now, so there is always a second attempt.
-            if pause_s and not self._try("list", "locks", "--no-lock").stdout.strip():
-                break
-            time.sleep(pause_s)
-            pause_s = _LOCK_POLL_S
-            self.remove_stale_locks()
+        self.on_wait("")
         return _require_success(words[0], result)
+
+    def _is_locked_out(self, result: ProgramResult) -> bool:
+        if result.returncode not in _MAY_BE_LOCKED:
+            return False
+        return bool(self._try("list", "locks", "--no-lock").stdout.strip())
 
     @contextmanager
     def _holding_host(self, operation: int) -> Iterator[None]:
@@ -261,6 +275,9 @@ class Repository:
 def _require_success(command: str, result: ProgramResult) -> str:
     if not result.returncode:
         return result.stdout
+    raise Failed(f"restic {command} has failed ({_read_reason(result)})")
 
+
+def _read_reason(result: ProgramResult) -> str:
     reason = masked("", " ".join(result.stderr.split()))[:_REASON_MAX]
-    raise Failed(f"restic {command} has failed ({reason or f'status {result.returncode}'})")
+    return reason or f"status {result.returncode}"

@@ -9,6 +9,7 @@ import sys
 import time
 from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import Final, NoReturn
 
@@ -35,7 +36,7 @@ from pcsx.services.backup.runner.workspace import remove_workspace
 from pcsx.services.compose.agent.migration import list_unit_settings
 from pcsx.services.compose.config import StackSettings
 from pcsx.services.deployment.config import SALT_BYTES
-from pcsx.services.job.rules import with_failure_reason
+from pcsx.services.job.rules import with_reason
 from pcsx.services.job.runner.calendar import list_due_times
 from pcsx.services.job.runner.record import update_record
 from pcsx.services.ocf.call import ActionFailed
@@ -68,6 +69,7 @@ class BackupRun:
 
         host = name_host(self._app, self._cluster)
         self._repository = Repository(self.settings.destination, secrets, host)
+        self._repository.on_wait = partial(_report_reason, resource)
         self._dump = Path(WORK_ROOT, self._app, "dump")
         self._test_root = Path(WORK_ROOT, self._app, "test")
 
@@ -261,6 +263,14 @@ class BackupRun:
             print(f"Removed {', '.join(backup.short_id for backup in expired)}", flush=True)
 
 
+def _report_reason(resource: str, reason: str) -> None:
+    """Show in the log and in the status why the run is waiting or failing."""
+    if reason:
+        print(reason, file=sys.stderr, flush=True)
+    with suppress(PcsxError):  # a backup can go on without quorum
+        update_record(socket_path(), resource, lambda old: old and with_reason(old, reason), 10)
+
+
 class _TimedOut(BaseException):
     """No handler of errors may take this for one of its own, and go on."""
 
@@ -285,6 +295,5 @@ def main(resource: str) -> int:
         return 0
 
     signal.alarm(0)
-    print(reason, file=sys.stderr, flush=True)
-    update_record(socket_path(), resource, lambda old: old and with_failure_reason(old, reason), 10)
+    _report_reason(resource, reason)
     return 1

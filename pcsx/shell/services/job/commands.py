@@ -123,6 +123,8 @@ def _await_run(run: Run, job: str, earlier: set[str], wait_s: float | None) -> J
         new_run = next((entry for entry in started if entry["id"] not in earlier), None)
         if new_run is not None and (wait_s is None or new_run["result"] != "running"):
             return new_run
+        if new_run is not None and new_run["reason"]:
+            run.progress({"text": f"The {describe_run(new_run)}."})
     raise TimedOut(f"the run of {job}", limit_s, f"To follow it, run: pcsx job history {job}")
 
 
