@@ -10,6 +10,7 @@ With `--only-pause`, the data is written once, and pcsx backs it up in each run.
 from __future__ import annotations
 
 import argparse
+import shlex
 import time
 from collections import defaultdict
 from typing import Final
@@ -23,6 +24,12 @@ MOUNT_LARGE_DISK: Final = (
     "mkfs.ext4 -qF -T largefile -E nodiscard,lazy_itable_init=0 /dev/ubdb && "
     "mkdir -p /var/lib/pcsx-volumes && mount /dev/ubdb /var/lib/pcsx-volumes"
 )
+WRITE_BULK: Final = """
+import random, sys
+with open("/srv/uploads/bulk", "wb") as file:
+    for _ in range(int(sys.argv[1])):
+        file.write(random.randbytes(1 << 20))
+"""
 
 
 class BackupBench:
@@ -36,9 +43,7 @@ class BackupBench:
         self.shop.cluster.machines.run(self.active, line, check=check, timeout_s=LIMIT_S)
 
     def renew_data(self) -> None:
-        # The machines' /dev/urandom is slower than their disks.
-        stream = "openssl enc -aes-128-ctr -pbkdf2 -pass pass:$(date +%N) </dev/zero 2>/dev/null"
-        self.run(f"{stream} | head -c {self.megabytes}M >/srv/uploads/bulk && sync")
+        self.run(f"python3 -c {shlex.quote(WRITE_BULK)} {self.megabytes} && sync")
         self.run("echo 3 >/proc/sys/vm/drop_caches; restic version; pcsx --version")
         self.shop.find_standby()
 
