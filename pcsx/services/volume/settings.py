@@ -111,6 +111,11 @@ def run_directory(name: str) -> str:
     return f"{RUN_DIRECTORY}/{name}"
 
 
+def gate_file(name: str) -> str:
+    """Return the file that exists while a migration's trial holds back the volume's clients."""
+    return f"{run_directory(name)}/gate"
+
+
 def mount_root(name: str) -> str:
     """Return where the primary mounts the file system of the volume *name*."""
     return f"{run_directory(name)}/root"

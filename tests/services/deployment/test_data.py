@@ -25,7 +25,7 @@ def policies(volume, monkeypatch):
         return SimpleNamespace(returncode=int("broken" in policies), stderr="")
 
     monkeypatch.setattr(gate, "run_program", run_ip)
-    monkeypatch.setattr(gate, "run_directory", lambda _: str(volume.root.parent))
+    monkeypatch.setattr(gate, "gate_file", lambda _: f"{volume.root.parent}/gate")
     monkeypatch.setattr(data, "is_mounted", lambda _: True)
     monkeypatch.setattr(gate, "hold_back_local_users", lambda *_: None)
     monkeypatch.setattr(gate.nftables, "delete_tables", lambda _: None)

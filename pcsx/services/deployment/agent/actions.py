@@ -149,6 +149,11 @@ def _stop_containers() -> None:
 
 def _open_gate() -> None:
     """The program has stopped, and the next revision may have no deployment that would do this."""
+    from pcsx.services.volume.settings import gate_file
+
+    if not os.path.exists(gate_file(get_parameter("volume"))):
+        return
+
     from pcsx.services.deployment.agent.gate import ClientGate
 
     try:

@@ -19,7 +19,7 @@ from typing import TypedDict
 from pcsx.services.ocf.call import ActionFailed
 from pcsx.services.ocf.files import read, remove, write
 from pcsx.services.volume.agent.encryption import TRUST_FILE
-from pcsx.services.volume.settings import run_directory
+from pcsx.services.volume.settings import gate_file
 from pcsx.system import nftables
 from pcsx.system.nftables import Chain, FilterTable
 from pcsx.system.programs import run_program
@@ -73,7 +73,7 @@ class ClientGate:
     """That of the application on the *volume*, on this node."""
 
     def __init__(self, volume: str) -> None:
-        self._file = f"{run_directory(volume)}/gate"
+        self._file = gate_file(volume)
         self._table = f"pcsx-gate-{volume}"
 
     @contextmanager

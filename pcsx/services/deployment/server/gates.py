@@ -17,7 +17,7 @@ from pcsx.pe.read.working_set import working_set
 from pcsx.protocol import GetCib
 from pcsx.services.deployment.agent.gate import ClientGate
 from pcsx.services.volume.agent.data_sets import GATED, DataSets
-from pcsx.services.volume.settings import DATA_SETS, RUN_DIRECTORY, mount_root
+from pcsx.services.volume.settings import DATA_SETS, RUN_DIRECTORY, gate_file, mount_root
 
 IDLE_S: Final = 30.0
 POLL_S: Final = 1.0
@@ -25,7 +25,7 @@ POLL_S: Final = 1.0
 
 def open_gates(client: Client) -> float:
     """Look at each volume that has a gate or a gated copy; return the seconds until the next."""
-    files = glob.glob(f"{RUN_DIRECTORY}/*/gate")
+    files = glob.glob(gate_file("*"))
     files += glob.glob(f"{mount_root('*')}{DATA_SETS}/*/{GATED}")
     volumes = {file.removeprefix(RUN_DIRECTORY).split("/")[1] for file in files}
     if not volumes:
