@@ -99,3 +99,12 @@ def test_wait_for_the_lock_of_another_host_is_reported(repository, tmp_path, mon
         repository.add_tags(id, ["complete"])
 
     assert f"PID {other.pid}" in reasons[0] and reasons[1:] == [""]
+
+
+def test_policy_is_evaluated_without_removing_anything(repository, tmp_path):
+    for _ in range(2):
+        repository.back_up(str(tmp_path), ["--tag=pcsx", "./data"])
+
+    unwanted = repository.list_unwanted(["pcsx"], ["--keep-last=1"])
+
+    assert len(unwanted) == 1 and unwanted < {backup.id for backup in repository.list_backups()}

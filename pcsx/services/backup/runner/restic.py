@@ -264,7 +264,7 @@ class Repository:
     def list_unwanted(self, tags: Iterable[str], keep_options: Iterable[str]) -> set[str]:
         """Return the snapshots with all these *tags* that a retention policy would remove."""
         selection = (f"--tag={','.join(tags)}", "--group-by=host")
-        output = self._run_locking("forget", "--dry-run", "--json", *selection, *keep_options)
+        output = self._run("forget", "--dry-run", "--no-lock", "--json", *selection, *keep_options)
         groups = decode(list[_Policy], json.loads(output or "[]") or [])
         return {snapshot["id"] for group in groups for snapshot in group["remove"] or ()}
 

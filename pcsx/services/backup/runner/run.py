@@ -248,17 +248,21 @@ class BackupRun:
             run_hook(spec, "check", self.settings.check, variable, *isolation, *binds)
 
     def _remove_expired(self, backups: list[Backup]) -> None:
-        tags = (*self._tags, rules.COMPLETE)
-        unwanted = self._repository.list_unwanted(tags, self.settings.keep_options)
-        expired = rules.choose_expired(
+        choose = partial(
+            rules.choose_expired,
             backups,
             self._app,
             self._cluster,
-            unwanted,
             now_s=time.time(),
             recent_s=self.settings.recent_s,
         )
-        if expired:
+
+        # Each call of restic takes half a second to derive its key.
+        if not choose({backup.id for backup in backups}):
+            return
+
+        tags = (*self._tags, rules.COMPLETE)
+        if expired := choose(self._repository.list_unwanted(tags, self.settings.keep_options)):
             self._repository.remove(backup.id for backup in expired)
             print(f"Removed {', '.join(backup.short_id for backup in expired)}", flush=True)
 
