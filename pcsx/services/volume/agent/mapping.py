@@ -97,8 +97,9 @@ class VolumeMapping:
             sectors = count_sectors(os.stat(self.device).st_rdev)
             self._reset(sectors)
             try:
-                yield self._take_snapshot(sectors)
-                self._require_intact()
+                self._take_snapshot(sectors)
+                with self._staying_intact():
+                    yield self._mount_snapshot()
             finally:
                 # After a move, this must not create the mapping again.
                 if _find_device(self._live):
@@ -113,7 +114,7 @@ class VolumeMapping:
             fcntl.flock(lock, fcntl.LOCK_EX | flags)
             yield
 
-    def _take_snapshot(self, sectors: int) -> str:
+    def _take_snapshot(self, sectors: int) -> None:
         origin = format_number(os.stat(self._mirror).st_rdev)
 
         # It is sparse, and must not fill the disk, which also has the cluster's log.
@@ -130,6 +131,7 @@ class VolumeMapping:
         origin_table = Target("snapshot-origin", sectors, origin)
         device_mapper.set_table(self._live, origin_table, freezes=True)
 
+    def _mount_snapshot(self) -> str:
         # Whatever another program has read before that moment must not come from the cache.
         device = _find_device(self._snapshot)
         run("blockdev", "--flushbufs", device)
@@ -138,6 +140,15 @@ class VolumeMapping:
         os.makedirs(root, mode=0o700, exist_ok=True)
         run("mount", "-t", "ext4", "-o", "ro", device, root)
         return root
+
+    @contextlib.contextmanager
+    def _staying_intact(self) -> Iterator[None]:
+        try:
+            yield
+        except Exception:
+            self._require_intact()  # a reader's own error would look like a damaged volume
+            raise
+        self._require_intact()
 
     def _require_intact(self) -> None:
         if not _find_device(self._snapshot):

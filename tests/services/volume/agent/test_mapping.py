@@ -75,6 +75,13 @@ def test_full_snapshot_fails_the_backup(kernel, volume):
     assert kernel.tables[LIVE].type == "linear"
 
 
+@pytest.mark.parametrize(("status", "text"), [("Invalid", "run out of space"), ("16/2048", "EIO")])
+def test_full_snapshot_explains_the_error_of_its_reader(kernel, volume, status, text):
+    with pytest.raises(ActionFailed, match=text), volume.snapshot():
+        kernel.status = status
+        raise ActionFailed("EIO")
+
+
 def test_move_does_not_wait_and_the_backup_maps_nothing_again(kernel, volume):
     with pytest.raises(ActionFailed, match="has left"), volume.snapshot():
         volume.remove()
