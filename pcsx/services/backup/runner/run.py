@@ -195,7 +195,7 @@ class BackupRun:
             record["overdue_s"] = max(due_times, default=0)
 
         self._update(complete)
-        print(f"The backup {backup.short_id} of {self._app} is complete", flush=True)
+        print(f"The backup of {self._app} is complete", flush=True)
 
     # The test
 
