@@ -138,3 +138,7 @@ def test_erased_machines_serve_the_orders_again(shop: BackedUpShop):
 
     state = shop.read()
     assert 8 in state["orders"] and state["schema"] == ["1"] and shop.ask(9)
+
+    # The new cluster continues the backups, and needs no --at to restore its own.
+    shop.cluster.run("pcsx backup now shop")
+    assert "by another cluster" not in shop.cluster.run("pcsx backup restore shop --dry-run")

@@ -32,6 +32,7 @@ from pcsx.values import (
 
 BACKUP: Final = "pcsx-backup"
 PASSED_TRIALS: Final = "pcsx-verified-deploys"
+RESTORED_FROM: Final = "pcsx-restored-from"
 ROLLED_BACK: Final = "pcsx-rolled-back"
 REVISIONS: Final = "pcsx-secret-revisions"
 """The meta attribute of `apps/revisions.py`. Its name makes it a secret and a control."""
@@ -520,6 +521,11 @@ META: Final = _table((
     Option(
         PASSED_TRIALS, Kind.STRING, "",
         "The deploys of an application that the cluster has seen working",
+        own=True,
+    ),
+    Option(
+        RESTORED_FROM, Kind.STRING, "",
+        "The cluster that took the backup from which an application was last restored",
         own=True,
     ),
     Option(

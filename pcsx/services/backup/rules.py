@@ -106,6 +106,17 @@ def choose_backup(
     return newest
 
 
+def require_one_history(complete: Sequence[Backup], cluster: str) -> None:
+    """Raise `Failed` if the backups of *cluster* follow those of another.
+
+    An application may have been deployed empty, and its own backups would then hide the real ones.
+    """
+    clusters = [backup.cluster for backup in complete]
+    if cluster in clusters and clusters[0] != cluster:
+        text = f"the repository also has another cluster's earlier backups of {complete[0].app}"
+        raise Failed(text, _CHOOSE_HINT)
+
+
 def choose_expired(
     backups: Iterable[Backup],
     app: str,

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Collection, Mapping
+from collections.abc import Collection
 from contextlib import suppress
 from typing import Final
 
@@ -16,6 +16,7 @@ from pcsx.apps.configured import ResourceIndex
 from pcsx.apps.keys import Values, mask_secrets, text_of
 from pcsx.apps.merge import ManualChanges
 from pcsx.cib.editable import unseal
+from pcsx.cib.properties.options import RESTORED_FROM
 from pcsx.errors import Failed, Finding, PcsxError, Refused
 from pcsx.files.peers import FilePeers
 from pcsx.services.app.build import AppSpec
@@ -33,7 +34,6 @@ from pcsx.shell.services.backup.lookup import read_cluster_id
 from pcsx.shell.services.backup.saved import SavedApplication, list_restored_keys
 from pcsx.shell.services.recipes.catalog import recipe_named
 from pcsx.shell.services.recipes.change import ServiceChange
-from pcsx.shell.services.recipes.shipping import Upload
 from pcsx.text.job_texts import format_time
 from pcsx.text.listing import listed
 
@@ -120,7 +120,7 @@ class LiveData:
             self._fetch(saved)
         try:
             cause = f"restore of {saved.backup.short_id}"
-            self._commit(values, detected, cause, saved.list_uploads(), swaps=bool(directories))
+            self._commit(values, detected, cause, saved, swaps=bool(directories))
         except Refused:
             with suppress(PcsxError):  # it must not replace the error
                 self._delete_fetched()
@@ -175,7 +175,7 @@ class LiveData:
         preview = [f"This returns to revision {target.number}, without the writes since {time}."]
         if confirm(self._run, preview + self._preview(values, detected, data["label"]["inodes"])):
             self._ask_for_swap(requests.OFFER_SET, name=data["name"])
-            self._commit(values, detected, f"rollback to {target.number}", {}, swaps=True)
+            self._commit(values, detected, f"rollback to {target.number}", None, swaps=True)
 
     # Both
 
@@ -204,7 +204,7 @@ class LiveData:
         values: Values,
         detected: Values,
         cause: str,
-        uploads: Mapping[str, Upload],
+        saved: SavedApplication | None,
         *,
         swaps: bool,
     ) -> None:
@@ -218,7 +218,10 @@ class LiveData:
             text = f"{self._app} was changed meanwhile"
             raise Refused([Finding.error("manual-change", self._app, text, hint="Try again.")])
 
-        change.shipper.uploads.update(uploads)
+        if saved:
+            change.shipper.uploads.update(saved.list_uploads())
+            change.configured.set_meta(self._app, RESTORED_FROM, saved.backup.cluster)
+
         request = {"data_request": self._request} if swaps else {}
         manual = ManualChanges.OVERWRITE if run.flag("overwrite") else ManualChanges.KEEP
         planned = change.define(

@@ -19,6 +19,7 @@ from pcsx.apps.keys import Texts, Value
 from pcsx.apps.merge import ManualChanges
 from pcsx.apps.stored import StoredService
 from pcsx.cib.edit.read import node_names
+from pcsx.cib.properties.options import RESTORED_FROM
 from pcsx.errors import Failed, Finding
 from pcsx.files.peers import FilePeers
 from pcsx.files.store import require_space
@@ -65,6 +66,7 @@ def create_applications(run: Run, applications: Sequence[SavedApplication], text
         change.shipper.uploads.update(saved.list_uploads())
         _stage_secrets(change, saved)
         define_again(run, change, saved.service, saved.service.id, texts)
+        change.configured.set_meta(saved.service.id, RESTORED_FROM, saved.backup.cluster)
 
         for job in list_jobs(saved.configured, saved.service.id):
             if not change.configured.has(job.id):

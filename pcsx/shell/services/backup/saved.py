@@ -16,6 +16,7 @@ from pcsx.apps.keys import Value
 from pcsx.apps.stored import StoredService
 from pcsx.cib.document import Cib
 from pcsx.cib.editable import unseal
+from pcsx.cib.properties.options import RESTORED_FROM
 from pcsx.errors import Failed
 from pcsx.services.backup import rules
 from pcsx.services.backup.config import list_backup_secrets
@@ -38,6 +39,10 @@ def find_backup(run: Run, backups: Sequence[Backup], app: str) -> Backup:
         ids = ((backup, id) for backup in complete for id in (backup.id, backup.first_id))
         backup = next((backup for backup, id in ids if id.startswith(text)), None)
     else:
+        # After its first restore, the user has chosen which data the application continues with.
+        if not (text or RESTORED_FROM in ResourceIndex(unseal(run.cib())).meta(app)):
+            rules.require_one_history(complete, read_cluster_id(run))
+
         until_s = _parse_time_s(text) if text else math.inf
         backup = rules.choose_backup(complete, read_cluster_id(run), until_s, time.time())
 
