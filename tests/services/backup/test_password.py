@@ -33,6 +33,21 @@ def test_new_password_must_open_the_backups(monkeypatch, new, completed_s, is_re
     assert any(check_new_password(run, "shop", new)) is is_refused
 
 
+def test_backups_of_the_old_cluster_protect_the_password_too(monkeypatch):
+    def list_backups(repository):
+        if repository.secrets["BACKUP_PASSWORD"] != "present":
+            raise Failed("wrong password")
+        return ["a backup"]
+
+    present = Repository("/vault", {"BACKUP_PASSWORD": "present"})
+    monkeypatch.setattr(Repository, "list_backups", list_backups)
+    monkeypatch.setattr(lookup, "require_backup_job", lambda *_: "shop-backup")
+    monkeypatch.setattr(lookup, "open_repository", lambda *_: present)
+    run = SimpleNamespace(source=SimpleNamespace(call=lambda _request: {"record": None}))
+
+    assert any(check_new_password(run, "shop", b"typo"))
+
+
 def test_password_cannot_be_deleted_while_there_are_backups(shell):
     must_apply(shell, f'{SHOP}backup = {{ to = "/vault" }}')
     assert "without BACKUP_PASSWORD" in shell("app secret delete shop BACKUP_PASSWORD").err
