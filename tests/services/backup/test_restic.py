@@ -101,6 +101,32 @@ def test_wait_for_the_lock_of_another_host_is_reported(repository, tmp_path, mon
     assert f"PID {other.pid}" in reasons[0] and reasons[1:] == [""]
 
 
+def test_lock_that_is_released_just_after_a_refusal_fails_nothing(
+    repository, tmp_path, monkeypatch
+):
+    monkeypatch.setattr(restic, "_LOCK_POLL_S", 0)
+    id, _ = repository.back_up(str(tmp_path), ["--tag=pcsx", "./data"])
+    call = repository._try
+    refusals = []
+
+    def release_after_the_third_refusal(*words, **options):
+        result = call(*words, **options)
+        if words[0] == "tag" and result.returncode:
+            refusals.append(result)
+            if len(refusals) == 3:
+                other.communicate()
+        return result
+
+    monkeypatch.setattr(repository, "_try", release_after_the_third_refusal)
+    argv = ["restic", "backup", "--stdin"]
+    with subprocess.Popen(argv, env=repository._environment, stdin=subprocess.PIPE) as other:
+        locks = tmp_path / "vault/locks"
+        until(lambda: any(len(path.name) == 64 for path in locks.iterdir()), 60, "a lock")
+        repository.add_tags(id, ["complete"])
+
+    assert "complete" in repository.list_backups()[0].tags
+
+
 def test_policy_is_evaluated_without_removing_anything(repository, tmp_path):
     for _ in range(2):
         repository.back_up(str(tmp_path), ["--tag=pcsx", "./data"])

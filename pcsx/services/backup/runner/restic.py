@@ -113,30 +113,29 @@ class Repository:
 
     def _run_locking(self, *words: str, cwd: str = "/") -> str:
         """Run a command that needs a lock, once any other has been released or has gone stale."""
-        result = self._try(*words, cwd=cwd)
-
-        # The lock may have been released just now, or be that of a lost node.
-        if result.returncode in _MAY_BE_LOCKED:
-            self.remove_stale_locks()
-            result = self._try(*words, cwd=cwd)
-        if not self._is_locked_out(result):
-            return _require_success(words[0], result)
-
-        self.on_wait(f"{_WAITING}. restic says: {_read_reason(result)}")
         deadline_s = time.monotonic() + _LOCK_WAIT_S
-        while True:
-            time.sleep(_LOCK_POLL_S)
+        is_waiting = False
+        is_last_attempt = False
+
+        while (result := self._try(*words, cwd=cwd)).returncode in _MAY_BE_LOCKED:
             self.remove_stale_locks()
-            result = self._try(*words, cwd=cwd)
-            if time.monotonic() > deadline_s or not self._is_locked_out(result):
+            is_locked = self._has_locks()
+            if time.monotonic() > deadline_s or (is_last_attempt and not is_locked):
                 break
 
-        self.on_wait("")
+            # Its lock may have been released just now, or have been that of a lost node.
+            is_last_attempt = not is_locked
+            if is_locked:
+                if not is_waiting:
+                    self.on_wait(f"{_WAITING}. restic says: {_read_reason(result)}")
+                is_waiting = True
+                time.sleep(_LOCK_POLL_S)
+
+        if is_waiting:
+            self.on_wait("")
         return _require_success(words[0], result)
 
-    def _is_locked_out(self, result: ProgramResult) -> bool:
-        if result.returncode not in _MAY_BE_LOCKED:
-            return False
+    def _has_locks(self) -> bool:
         return bool(self._try("list", "locks", "--no-lock").stdout.strip())
 
     @contextmanager
