@@ -11,6 +11,7 @@ import fcntl
 import json
 import os
 import re
+import signal
 import subprocess
 import sys
 import time
@@ -278,5 +279,8 @@ def _require_success(command: str, result: ProgramResult) -> str:
 
 
 def _read_reason(result: ProgramResult) -> str:
+    if result.returncode == -signal.SIGKILL:
+        return "it was killed, which happens when the volume moves"
+
     reason = masked("", " ".join(result.stderr.split()))[:_REASON_MAX]
     return reason or f"status {result.returncode}"
