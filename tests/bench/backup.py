@@ -13,6 +13,7 @@ import argparse
 import shlex
 import time
 from collections import defaultdict
+from itertools import pairwise
 from typing import Final
 
 from tests.bench.figures import median
@@ -20,6 +21,7 @@ from tests.machines.backup_support import PASSWORD_FILE, VAULT, WAIT, BackedUpSh
 
 QUIET_S: Final = 10
 LIMIT_S: Final = 3600
+PAUSE_GOAL_S: Final = 0.25
 MOUNT_LARGE_DISK: Final = (
     "mkfs.ext4 -qF -T largefile -E nodiscard,lazy_itable_init=0 /dev/ubdb && "
     "mkdir -p /var/lib/pcsx-volumes && mount /dev/ubdb /var/lib/pcsx-volumes"
@@ -59,6 +61,11 @@ class BackupBench:
         self.results[f"{name}: duration"].append(duration_s)
         self.results[f"{name}: longest pause"].append(pause_s)
         print(f"{name} took {duration_s:.1f} s, with a pause of {pause_s:.2f} s", flush=True)
+
+        # A snapshot can only cause those at the beginning and at the end.
+        for earlier, later in pairwise(writer.successes):
+            if later > began_s and later - earlier > PAUSE_GOAL_S:
+                print(f"  {later - earlier:.2f} s after {earlier - began_s:.1f} s", flush=True)
 
     def measure_backup(self) -> None:
         self.observe("nothing", f"sleep {QUIET_S}")
