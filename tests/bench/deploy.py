@@ -5,7 +5,8 @@ new each time. Ansible has pipelining and persistent connections, and gathers no
 copies the release to all nodes at once, restarts the service on one, and waits for the port. Both
 run on a node. A client outside the cluster connects every 5 ms.
 
-Then 2 GB are sent to a second node, while the heartbeats and the daemons' memory are watched.
+Then a migration fails at once, and is rolled back. Finally, 2 GB are sent to a second node, while
+the heartbeats and the daemons' memory are watched.
 """
 
 from __future__ import annotations
@@ -139,6 +140,18 @@ def measure_deploys(cluster: Cluster, runs: int) -> None:
     print(f"  difference {our_s - their_s:+.2f} s; goal: at most 0.5 s, {verdict}")
 
 
+def measure_failed_migrations(cluster: Cluster, runs: int) -> None:
+    first = cluster.lab.machines[0]
+    _write_release(first, "1MB")
+    description = shop.describe_shop(SERVICE, 1, migrate="exit 1")
+    first.run(shop.write_files({"shop.toml": description}))
+
+    timings = [_measure(cluster.lab, first, f"! {APPLY}", SERVICE, PORT) for _ in range(runs)]
+
+    outage_s = median([timing.outage_s for timing in timings])
+    print(f"After a failed migration, clients wait {outage_s:.2f} s (goal: at most 5)")
+
+
 def _read_memory_mb(machine: Machine) -> float:
     """Return the memory of the daemon's processes, including the file service."""
     total_kb = 0
@@ -203,7 +216,7 @@ def measure_large(cluster: Cluster) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("runs", type=int, nargs="?", default=3)
-    parser.add_argument("--only", choices=("deploys", "large"))
+    parser.add_argument("--only", choices=("deploys", "migration", "large"))
     arguments = parser.parse_args()
 
     with Lab(3, SystemdMachine) as lab:
@@ -219,9 +232,11 @@ def main() -> None:
         _write_release(first, "1MB")
         first.run(APPLY)
 
-        if arguments.only != "large":
+        if arguments.only in (None, "deploys"):
             measure_deploys(cluster, arguments.runs)
-        if arguments.only != "deploys":
+        if arguments.only in (None, "migration"):
+            measure_failed_migrations(cluster, arguments.runs)
+        if arguments.only in (None, "large"):
             measure_large(cluster)
 
 
