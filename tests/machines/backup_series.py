@@ -19,6 +19,8 @@ from tests.machines.volume_support import VolumeCluster, volume_cluster
 RESTIC: Final = f"restic --no-cache -q -r {VAULT}/db --password-file {PASSWORD_FILE}"
 RESTORED: Final = "/var/tmp/restored"
 ACKNOWLEDGED: Final = "/host/acknowledged"
+CONTROL: Final = f"{RESTIC} backup /srv/db || [ $? = 3 ]"
+"""restic saves its snapshot although SQLite's journal has vanished, but exits with 3."""
 
 
 class Database(NamedTuple):
@@ -139,7 +141,7 @@ def main() -> None:
         assert good == arguments.count
 
         if arguments.database == "sqlite":
-            controls = (series.is_good(f"{RESTIC} backup /srv/db") for _ in range(10))
+            controls = (series.is_good(CONTROL) for _ in range(10))
             assert not all(controls), "this check would not notice a bad backup"
             print("Without a snapshot, a backup is bad.")
 
