@@ -83,7 +83,7 @@ class BackupSpec(DeploymentSpec):
         params["schedule"] = params.get("schedule") or DEFAULTS["schedule"]
 
         # A backup that hangs on its destination must not get the service's node fenced.
-        start, stop = timeouts(start=60, stop=30)
+        start, stop = timeouts(start=60, stop=60)
         stop.attributes["on-fail"] = "ignore"
         operations = [start, stop, monitor(30, timeout=60)]
         yield primitive(id, AGENT.name, params, meta={DATA: DISPENSABLE}, operations=operations)

@@ -56,7 +56,7 @@ to keep. A number alone counts the newest ones.</longdesc>
 </parameters>
 <actions>
 <action name="start" timeout="60s"/>
-<action name="stop" timeout="30s"/>
+<action name="stop" timeout="60s"/>
 <action name="monitor" timeout="60s" interval="30s" depth="0"/>
 <action name="validate-all" timeout="20s"/>
 <action name="meta-data" timeout="5s"/>

@@ -26,6 +26,8 @@ from pcsx.text.job_texts import describe_run
 
 _POLL_S: Final = 0.5
 _CLAIM_WAIT_S: Final = 60.0
+_REQUEST_MS: Final = 50_000
+"""systemd does not answer while it is reloading, which takes long on a busy node."""
 
 command = CommandGroup(
     "job",
@@ -100,9 +102,9 @@ def perform_run(run: Run, name: str, wait_s: float | None) -> None:
 
     earlier = {entry["id"] for entry in _read_runs(run, job)}
     agent = ":".join(agent_of(run.cib(), job) or ())
-    reply = run.source.call(RunAgent(agent, "run", job, node=nodes[0]))
+    reply = run.source.call(RunAgent(agent, "run", job, timeout_ms=_REQUEST_MS, node=nodes[0]))
     if reply["rc"] or reply["status"]:
-        raise Failed(f"{name} was not run on {nodes[0]}, because {reply['reason']}")
+        raise Failed(f"cannot run {name} on {nodes[0]}: {reply['reason']}")
 
     run.mark_changed()
     new_run = _await_run(run, job, earlier, None)
