@@ -74,7 +74,7 @@ DATABASES: Final = {
         prepares=":",
         recipe=f"compose={container_support.FILE} ip={VIP} port=80 data=all size=128M",
         creates=":",
-        writes=f'busybox wget -qO- http://{VIP}/cgi-bin/order | grep -q "^:$n"',
+        writes=f'sleep .3; busybox wget -qO- http://{VIP}/cgi-bin/order | grep -q "^:$n"',
         counts=(
             f"cd {RESTORED}/var/lib/*/shop/volumes/shop_orders/appendonlydir && "
             "echo y | redis-check-aof --fix *.manifest >/dev/null && "

@@ -17,7 +17,6 @@ import os
 import shlex
 import struct
 import subprocess
-import zlib
 
 import machines
 from machines import DIR, HERE, NETNS, WITH_MEMORY, sh
@@ -86,9 +85,7 @@ def start(node):
     sh(f"ip -n {NETNS} tuntap add {tap} mode tap 2>/dev/null", check=False)
     sh(f"ip -n {NETNS} link set {tap} master br0 up")
 
-    # See machines.py for why a machine stays on one processor.
-    processors = sorted(os.sched_getaffinity(0))
-    processor = processors[(zlib.crc32(NETNS.encode()) + number) % len(processors)]
+    processor = machines.choose_processor(number)
 
     # Real machines keep their MAC address, so that their neighbours reach them after a reboot.
     mac = f"02:00:00:77:00:{number:02x}"

@@ -101,6 +101,17 @@ def kernel():
     return f"env LD_PRELOAD={library} /usr/bin/linux.uml"
 
 
+def choose_processor(number):
+    """Return the only processor of this machine.
+
+    Its processes hand over to each other at each system call. On a busy host, that is three times
+    as fast on one processor. The first machine usually has most to do, so it shares with no other.
+    """
+    processors = sorted(os.sched_getaffinity(0))
+    first = processors.pop(zlib.crc32(NETNS.encode()) % len(processors))
+    return processors[number % len(processors)] if processors and number > 1 else first
+
+
 def start(node):
     with open(DIR / "rig.json") as f:
         rig = json.load(f)
@@ -128,10 +139,7 @@ def start(node):
         init = HERE / "quick-init.sh"
         access = "ro"
     disk = f"ubd0sc={DIR}/disk" if (DIR / "disk").exists() else ""
-    # A machine's processes hand over to each other at each system call. On a busy host, that is
-    # three times as fast on one processor.
-    processors = sorted(os.sched_getaffinity(0))
-    processor = processors[(zlib.crc32(NETNS.encode()) + number) % len(processors)]
+    processor = choose_processor(number)
     (DIR / "memory").mkdir(exist_ok=True)
     words = (
         f"ip netns exec {NETNS} taskset -c {processor} sh -c {shlex.quote(WITH_MEMORY)} - "
