@@ -4,7 +4,7 @@ Needs root, User-mode Linux, restic and rclone. A shop with that much data on it
 order after another from a client outside the cluster. Each run has new data, which pcsx, restic
 alone and tar each read once. For the rate of commits beside 0.7.0, see `tests.bench.data`.
 
-With `--only-pause`, the data is written once, and pcsx backs it up in each run.
+With `--only-pause`, the data is written once, so only the first run has to read it.
 """
 
 from __future__ import annotations
