@@ -134,3 +134,13 @@ def test_policy_is_evaluated_without_removing_anything(repository, tmp_path):
     unwanted = repository.list_unwanted(["pcsx"], ["--keep-last=1"])
 
     assert len(unwanted) == 1 and unwanted < {backup.id for backup in repository.list_backups()}
+
+
+def test_killed_restic_is_reported_with_its_likely_causes(repository, tmp_path, monkeypatch):
+    (tmp_path / "bin").mkdir()
+    (tmp_path / "bin/restic").write_text("#!/bin/sh\nkill -KILL $$\n")
+    (tmp_path / "bin/restic").chmod(0o755)
+    monkeypatch.setenv("PATH", f"{tmp_path}/bin", prepend=":")
+
+    with pytest.raises(Failed, match=r"killed.*volume moves.*memory"):
+        repository.back_up(str(tmp_path), ["./data"])

@@ -280,7 +280,7 @@ def _require_success(command: str, result: ProgramResult) -> str:
 
 def _read_reason(result: ProgramResult) -> str:
     if result.returncode == -signal.SIGKILL:
-        return "it was killed, which happens when the volume moves"
+        return "it was killed, which happens when the volume moves or memory runs out"
 
     reason = masked("", " ".join(result.stderr.split()))[:_REASON_MAX]
     return reason or f"status {result.returncode}"
