@@ -7,6 +7,8 @@ STAMP := $(VENV)/.installed
 JOBS ?= 3
 # How many live test files run in parallel. Their machines are idle most of the time.
 LABS ?= 2
+# Outside the gate, many machines run their own kernels, and two such clusters starve each other.
+MACHINE_LABS = $(if $(IN_GATE),$(LABS),1)
 # `make test LEVEL=all` runs all tests that do not need root; `make test-live LEVEL=gate` runs only the live tests in the gate.
 LEVEL ?=
 # `make mutants SEED=2` draws another sample.
@@ -106,7 +108,8 @@ test-machines: compiled
 	./.ci/install-live
 	./.ci/install user-mode-linux mmdebstrap debian-archive-keyring dlm-controld gfs2-utils ocfs2-tools ansible-core
 	$(if $(IN_GATE),,./.ci/install $(EMULATOR) binutils e2fsprogs gcc libc6-dev rclone restic rpm)
-	$(PYTEST) -n $(LABS) --dist loadfile -m "$(LIVE)" --ignore=$(EMULATED_CLUSTER) tests/machines
+	$(PYTEST) -n $(MACHINE_LABS) --dist loadfile -m "$(LIVE)" \
+		--ignore=$(EMULATED_CLUSTER) tests/machines
 	$(if $(IN_GATE),,$(PYTEST) -m live $(EMULATED_CLUSTER))
 
 storm: compiled
