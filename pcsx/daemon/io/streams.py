@@ -40,6 +40,8 @@ SMALL: Final = 16 << 10
 INCOMING_MAX: Final = 4 << 20
 """The maximum total bytes of strangers' larger messages that are being read."""
 _NUMERIC: Final = socket.NI_NUMERICHOST | socket.NI_NUMERICSERV
+_SEGMENTS_SENT: Final = struct.Struct("136xI")
+"""The field `tcpi_segs_out` of Linux's `struct tcp_info`."""
 
 Feed = Callable[[StreamOpened | StreamData | StreamClosed], None]
 
@@ -215,8 +217,12 @@ async def _probe(address: str, port: int) -> None:
     with socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET) as probe:
         probe.setblocking(False)
         probe.setsockopt(socket.IPPROTO_TCP, socket.TCP_DEFER_ACCEPT, 1)  # delays that ACK
-        probe.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
         await asyncio.get_running_loop().sock_connect(probe, (address, port))
+
+        # On a busy node, the ACK may have left. A reset would then reach the program as an error.
+        info = probe.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _SEGMENTS_SENT.size)
+        if _SEGMENTS_SENT.unpack(info) == (1,):
+            probe.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
 
 
 async def _connect(host: str, port: int) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:

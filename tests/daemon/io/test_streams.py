@@ -151,3 +151,24 @@ def test_probe_tells_an_open_port_from_a_closed_one_and_always_ends():
         assert [event.stream for event in server.of(StreamOpened)] == [2]
 
     serve(act)
+
+
+def test_late_probe_does_not_reset_a_connection_that_the_server_has_accepted(monkeypatch):
+    async def act(server: Server) -> None:
+        loop = asyncio.get_running_loop()
+        connect = loop.sock_connect
+        accepted = []
+
+        async def connect_on_a_busy_node(probe, address):
+            await connect(probe, address)
+            accepted.append(listening.accept()[0])
+
+        monkeypatch.setattr(loop, "sock_connect", connect_on_a_busy_node)
+        with socket.create_server(("127.0.0.1", 0)) as listening:
+            server.streams.perform(OpenStream(2, *listening.getsockname(), 20_000, True))
+            await server.until(lambda: server.of(StreamClosed))
+
+        with accepted[0] as connection:
+            assert connection.recv(1) == b""
+
+    serve(act)
