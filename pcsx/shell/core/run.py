@@ -87,6 +87,7 @@ class Run(CommandContext):
         self._guard_again: Callable[[Cib], None] | None = None
         self._is_undo_pending = False
         self._is_verified_by_cluster = False
+        self._is_irreversible = False
 
     # --- changes
 
@@ -205,9 +206,8 @@ class Run(CommandContext):
         self.is_unchecked |= bool(review.unchecked)
 
         # A command that makes a temporary change verifies the services itself.
-        needs_verification = (
-            self.is_unchecked and undo_s is None and not self._is_verified_by_cluster
-        )
+        is_exempt = undo_s is not None or self._is_verified_by_cluster or self._is_irreversible
+        needs_verification = self.is_unchecked and not is_exempt
         if not self.verification and (self.rollback_s or needs_verification):
             self.verification = self._begin_verification(self)
         verification = self.verification
@@ -341,6 +341,13 @@ class Run(CommandContext):
     def leave_verification_to_cluster(self) -> None:
         """Do not verify the next commit, because two rollbacks would get in each other's way."""
         self._is_verified_by_cluster = True
+
+    def mark_irreversible(self) -> None:
+        """Put no commit on trial, because an agent acts on it and then removes it."""
+        if self.rollback_s or self.confirm_s:
+            raise Failed("--rollback and --confirmed do not apply, because this cannot be undone")
+
+        self._is_irreversible = True
 
     def end_verification(self) -> None:
         """Make the following commits ordinary ones, which the cluster does not undo."""

@@ -6,6 +6,7 @@ import time
 
 import pytest
 
+from pcsx import review
 from pcsx.errors import Failed
 from pcsx.services.volume import suitability
 from pcsx.services.volume.configured import find_volumes
@@ -256,3 +257,23 @@ def test_service_stays_stopped_during_a_long_copy(volumes, typed, monkeypatch):
     monkeypatch.setattr(LiveSource, "call", call)
 
     assert typed(volumes.cluster, 3, "volume release").status == 0
+
+
+@pytest.mark.parametrize("line", ["relocate shop n3", "rebuild shop n2", "verify shop"])
+def test_request_is_not_put_on_trial_when_a_start_cannot_be_checked(
+    volumes, typed, monkeypatch, line
+):
+    review_change = review.review_change
+
+    def review_without_an_answer(change):
+        result = review_change(change)
+        result.unchecked = frozenset({"shop-volume"})
+        return result
+
+    monkeypatch.setattr(review, "review_change", review_without_an_answer)
+
+    ran = typed(volumes.cluster, 3, f"volume {line} --wait=120")
+
+    assert ran.status == 0, ran.err
+    assert "rolled back" not in ran.err
+    assert "do not apply" in typed(volumes.cluster, 3, f"volume {line} --rollback").err

@@ -243,8 +243,7 @@ def _describe_loss(volume: ConfiguredVolume, node: str) -> str:
 def _find_instance(run: Run, words: list[str]) -> tuple[ConfiguredVolume, str, Instances]:
     """Return the volume and the node that *words* name, and the running instances."""
     *ids, node = words
-    if run.rollback_s or run.confirm_s:
-        raise Failed("--rollback and --confirmed do not apply, because this cannot be undone")
+    run.mark_irreversible()
 
     volume = find_volume(run.cib(), *ids)
     names = read.node_names(run.cib())

@@ -36,8 +36,7 @@ def verify(run: Run, words: list[str]) -> None:
     Example:
         pcsx volume verify shop --wait=1h
     """
-    if run.rollback_s or run.confirm_s:
-        raise Failed("--rollback and --confirmed do not apply, because this cannot be undone")
+    run.mark_irreversible()
 
     volume = find_volume(run.cib(), *words)
     instances = read_instances(run, volume)
