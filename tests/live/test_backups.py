@@ -165,6 +165,28 @@ def test_retention_and_restore_of_a_revision(cluster: Cluster, rest_server):
     assert sorted(line for log in logs for line in log.out.split()) == ["1", "2"]
 
 
+def test_dry_runs_change_nothing(cluster: Cluster, rest_server):
+    def read_state() -> tuple:
+        listings = ("app history shop", "app secret list shop", "app export shop")
+        return fetch(cluster), list_backups(cluster), [pcsx(cluster, line).out for line in listings]
+
+    before = read_state()
+    for line in (
+        "app set shop env.WORKERS=8",
+        "app rollback shop",
+        "app secret set shop STRIPE_KEY </root/key",
+        "app exec shop -- touch /tmp/executed",
+        "backup now shop --test",
+        "backup discard shop",
+        f"backup restore shop --from {REST} --password-file /root/key --yes",
+    ):
+        pcsx(cluster, f"--dry-run {line}")
+
+    assert read_state() == before
+    for machine in cluster.lab.machines:
+        machine.run("test ! -e /tmp/executed")
+
+
 def test_copy_runs_without_the_network_of_the_original(cluster: Cluster, rest_server):
     pcsx(
         cluster,

@@ -375,13 +375,9 @@ def service_that_gets_nodes_fenced(site):
 
 
 @provokes(kinds.FAILOVER_AT_RISK)
-def old_failure_on_the_standby(site):
+def forgotten_ban_on_the_standby(site):
     site.start(2, world=Planning)
-    site.fail("start")
-    del site.home.services["db"]
-    site.cluster.run(10_000)
-    site.read_status()
-    site.repair()
+    site.must("resource ban db n2")
 
 
 @provokes(kinds.PRIMARY_IN_STANDBY)

@@ -10,6 +10,7 @@ import pytest
 from pcsx.cib.state.transient import PRIVATE
 from pcsx.common.health import AgentHealth, Condition
 from pcsx.shell.procedures import health, machine, rolling, rolling_plan
+from pcsx.shell.procedures.relocation import Relocator
 from tests.sim.commands.client_access_support import WEBSITE
 from tests.sim.commands.rollback_support import DATABASE, RESOURCES, Site
 from tests.sim.reachability import Network
@@ -132,8 +133,15 @@ def database(typed, monkeypatch) -> Database:
 
 
 @slow
-def test_drain_of_a_replica_is_undone_if_it_blocks_the_primary(database):
+def test_drain_of_a_replica_is_undone_if_it_blocks_the_primary(database, monkeypatch):
     database.later_reports = ["critical: writes are blocked"]
+    restore = Relocator.restore
+
+    def restore_and_recover(*arguments):
+        database.report("primary")
+        return restore(*arguments)
+
+    monkeypatch.setattr(Relocator, "restore", restore_and_recover)
     error = database.require_rollback("node drain {other}")["error"]
     assert "writes are blocked" in error["message"]
 

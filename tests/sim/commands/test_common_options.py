@@ -39,6 +39,8 @@ NOT_RUN = {
     "need a guest; in shell/commands/test_vm and machines/test_vm": ("vm",),
     "need a volume; in sim/resources/test_volume_commands": ("volume",),
     "need a job's runner; in live/test_jobs": ("job",),
+    "need a deployed application; in live/test_backups": ("app", "backup"),
+    "needs a stack; in machines/test_stack_deploys": ("app pull",),
     "need the provider's API; in live/test_hetzner": ("hetzner",),
     "needs a lost node; in sim/resources/test_claim_endings": ("resource confirm-stopped",),
     "needs the file service; in live/test_followed_files": ("resource copy-config",),
