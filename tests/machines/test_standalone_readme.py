@@ -64,7 +64,7 @@ def test_stack_is_deployed_and_backed_up(shop: ManualShop):
     machines = shop.machines
     container_support.prepare_engines(machines, is_light=False)
     container_support.install_engine(machines, "docker")
-    machines.put(FILE, container_support.STACK, ["n1"])
+    machines.put(FILE, container_support.STACK)
     machines.put(f"{PROJECT}/stack.toml", STACK_APP, ["n1"])
 
     shop.run("pcsx app secret set stack BACKUP_PASSWORD <password.txt")

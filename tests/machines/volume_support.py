@@ -51,7 +51,8 @@ IPV6_UNIT: Final = f"""[Unit]
 Before=pcsx.service
 [Service]
 Type=oneshot
-ExecStart=modprobe ipv6
+# A newer kernel has it built in.
+ExecStart=-modprobe ipv6
 ExecStart=bash -c 'ip address add {IPV6_NET}:$${{HOSTNAME#n}}/64 dev eth0 nodad'
 [Install]
 WantedBy=multi-user.target
@@ -152,10 +153,10 @@ class DiskMachines(Machines):
             os.kill(kernel, signal.SIGCONT)
 
     def restore_snapshot(self, node: str) -> None:
-        """Put the snapshot in place of the root disk of a machine that is off."""
+        """Put a copy of the snapshot in place of the root disk of a machine that is off."""
         assert not self.is_on(node)
         for name in (_ROOT_DISK, _UNDO_LOG):
-            (self.folder(node) / f"{name}.snapshot").replace(self.folder(node) / name)
+            _copy_disk(self.folder(node) / f"{name}.snapshot", self.folder(node) / name)
 
     def erase(self, node: str) -> None:
         """Have a machine that is off boot from a new copy of the image."""
