@@ -92,6 +92,8 @@ def test_local_compose_file_is_deployed_pinned_migrated_and_rolled_back(cluster,
     cluster.run(f"pcsx resource move shop {standby} --force --wait=240")
     assert fetch(cluster) == "one"
 
+    cluster.run("pcsx app pull shop --dry-run")
+    assert fetch(cluster) == "one"
     cluster.run("pcsx app pull shop --wait=240")
     assert fetch(cluster) == "moved"
     assert cluster.run("cat /root/migrated", standby).endswith("moved")
