@@ -11,7 +11,7 @@ from pcsx import protocol as ask
 from pcsx.daemon.ports.dialogue import LocalEndpoint
 from pcsx.ring.cipher_suites import CipherSuite, SuiteStage
 from pcsx.ring.transport.first_trust import public_of
-from tests.sim.cluster import Cluster, identity_of
+from tests.sim.cluster import Cluster, identity_of, set_property
 from tests.sim.faults import Faults
 from tests.sim.planning import POWER, WEB, Planning
 from tests.sim.remotes.world import RemoteCluster, append_to
@@ -355,8 +355,19 @@ def test_remote_node_keeps_its_service_through_the_change(in_fips_mode):
 
 
 @slow
-def test_remote_node_can_show_the_suite_but_not_change_it():
+def test_remote_node_with_a_role_can_show_the_suite_but_not_change_it():
     cluster, remote = with_remote_service()
+    assert "not allowed" in refusal(cluster, ask.CipherStatus(), at=remote.id)
+
+    def grant_everything(tree):
+        set_property(tree, "enable-acl", "true")
+        permission = '<acl_permission id="all" kind="write" xpath="/cib"/>'
+        role = f'<acl_role id="admin">{permission}</acl_role>'
+        target = f'<acl_target id="far-node" name="{remote.name}"><role id="admin"/></acl_target>'
+        append_to(tree, "configuration", f"<acls>{role}{target}</acls>")
+
+    cluster.edit(grant_everything)
+    cluster.run(2000)
     assert answer(cluster, ask.CipherStatus(), at=remote.id)["suite"] == DEFAULT
     assert "on a cluster node" in refusal(cluster, ask.CipherSet(FIPS), at=remote.id)
 
