@@ -14,6 +14,7 @@ import pytest
 
 from tests.machines import backup_support, pages, readme
 from tests.machines.rig import NET
+from tests.machines.scenario import PATIENCE_S
 from tests.machines.volume_support import SPEED_UP, TRUST_USERS, DiskMachines, VolumeCluster
 from tests.machines.year_support import PAGE, PROJECT, ManualShop
 
@@ -99,6 +100,7 @@ def test_dead_machine_is_replaced_by_a_blank_one(shop: ManualShop):
     shop.erase(["n3"])
     token = max(shop.run(f"{print_token} 2>/dev/null").split(), key=len)
     cluster.run(join.replace("TOKEN", f"{token} {NET}.3"), "n3")
+    shop.run(f"pcsx status wait {PATIENCE_S}")
 
     shop.run("pcsx volume relocate shop n3 --wait && pcsx resource move shop n3 --wait")
     assert shop.ask() == state
