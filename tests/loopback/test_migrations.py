@@ -67,7 +67,10 @@ def test_drill_and_rolling_update_fail_with_the_reason(cluster, libvirt):
     assert not any(node["standby"] for node in cluster.json("n1", "status")["nodes"])
     libvirt.hook("migrate", "")
     done(cluster, "node rolling --wait=100 -- true", at=source)
-    assert libvirt.boots("vm1") == 1 and libvirt.hosts_of("vm1") not in ([], [source])
+
+    # It has returned, because the updated node is a canary.
+    assert libvirt.boots("vm1") == 1 and libvirt.hosts_of("vm1") == [source]
+    assert done(cluster, "history vm1").count("live, took") >= 2
 
 
 def test_guests_spread_by_reported_memory_and_a_start_without_spare_memory_warns(cluster, libvirt):

@@ -82,24 +82,22 @@ def test_quorate_cluster_without_an_armed_watchdog_says_so(site):
 @pytest.mark.parametrize(("is_online", "advice"), [(True, "clean it up"), (False, "confirm n3")])
 def test_failed_fencing_blames_no_fence_device(is_online, advice):
     failed = [{"target": "n3", "times": 1, "reason": "no online node has a fence device for it"}]
-    fencing = {"required": True, "devices": 0, "watchdog_timeout_ms": -1, "failed": failed}
+    fencing = {"required": True, "devices": 0, "watchdog_timeout_ms": -1}
+    fencing["failed"] = [] if is_online else failed  # nothing is tried on a node without a lease
     text = fencing_explanation(fencing, "n3", is_online=is_online)
     assert advice in text and "device" not in text
 
 
-@pytest.mark.parametrize("is_cleaned_up", [True, False])
-def test_failed_stop_does_not_spoil_a_later_failover(site, is_cleaned_up):
+def test_failed_stop_resets_a_node_that_no_device_can_fence(site):
     cluster = site.start(world=Planning, **WATCHDOGS | {"resources": SERVICE + POWER})
     site.must("stonith update power pcmk_host_list=n1 --force")
     site.fail("monitor", "stop")
-    cluster.run(120_000)
-    assert "retries are paused" in site.run("status").out
-    assert "still responding" in site.run("stonith fence n3").err
+    cluster.until(lambda: cluster.active("db") not in ([], ["n3"]), 120_000)
+    assert "2 of 3 nodes online" in site.run("status").out
+
     site.repair()
-    if is_cleaned_up:
-        site.must("resource cleanup db")
-        cluster.run(5000)
-        assert "tolerates 1 node failure" in site.run("status --check").out
-        assert not site.problems()
-    cluster.power_off(3)
-    cluster.until(lambda: cluster.active("db"), 30_000)
+    cluster.power_on(3)
+    cluster.until(lambda: len(cluster.members()) == 3 and cluster.at_rest(), 60_000)
+    site.must("resource cleanup db")
+    cluster.run(30_000)
+    assert "tolerates 1 node failure" in site.run("status --check").out

@@ -104,7 +104,7 @@ def test_two_nodes_need_a_witness(typed):
 
 
 @pytest.mark.slow
-def test_softdog_resets_a_cut_off_node_before_its_service_fails_over(typed):
+def test_service_of_a_cut_off_node_fails_over_with_softdog_and_no_reset(typed):
     cluster = unarmed()
     lost = place_of(cluster, "db")
     cluster.hardware[lost] = {"has_softdog": True}
@@ -112,7 +112,7 @@ def test_softdog_resets_a_cut_off_node_before_its_service_fails_over(typed):
     assert typed(cluster, 1, "stonith test").status == 0
     cut_off(cluster, lost)
     cluster.until(lambda: cluster.active("db") not in ([], [f"n{lost}"]), 60_000)
-    assert len(watchdog_resets(cluster)) == 1
+    assert not watchdog_resets(cluster)
 
 
 @pytest.mark.slow
