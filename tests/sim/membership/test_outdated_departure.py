@@ -30,16 +30,11 @@ def boot_without_n3(cluster):
 
 
 @pytest.mark.parametrize("later", [RESTART, ()])
-def test_cold_start_with_watchdogs_asks_to_confirm_the_missing_node(site, later):
+def test_cold_start_with_watchdogs_waits_for_the_lease_of_the_missing_node(site, later):
     cluster = site.start(**WATCHDOGS)
     site.must(*UPGRADE, *later)
     boot_without_n3(cluster)
-    cluster.run(40_000)
-    status = site.run("status").out
-    assert "n3 is UNCLEAN" in status and "pcsx stonith confirm n3" in status, status
-    assert not cluster.active("db") and "Started n3" not in status
-    site.must("stonith confirm n3 --force")
-    cluster.until(lambda: cluster.active("db"), 5000)
+    assert cluster.until(lambda: cluster.active("db"), 40_000) >= 20_000
 
 
 @pytest.mark.parametrize("fencing", ["true", "false"])
