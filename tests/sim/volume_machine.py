@@ -116,7 +116,7 @@ class Surroundings:
                 end_users=self._work,
             ),
             "VolumeMapping": lambda name, mirror: _ignore(
-                "create", "remove", "tend", device=mirror
+                "count_sectors", "create", "remove", "tend", device=mirror
             ),
             "DataSets": lambda name: _ignore("forget_copied_files", "settle"),
             "steady_mounts": contextlib.nullcontext,

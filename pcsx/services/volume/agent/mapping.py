@@ -49,6 +49,10 @@ class VolumeMapping:
         """Where the file system is. Release 0.7.0 has mounted it directly on DRBD."""
         return _find_device(self._live) or self._mirror
 
+    def count_sectors(self) -> int:
+        """Return the size of `device`."""
+        return count_sectors(os.stat(self.device).st_rdev)
+
     def create(self) -> None:
         """Put the mapping on DRBD, which is primary, unless the file system is mounted."""
         try:
@@ -78,7 +82,7 @@ class VolumeMapping:
             with self._locked(fcntl.LOCK_NB):
                 self._reset(sectors)
         except BlockingIOError:
-            if count_sectors(os.stat(self.device).st_rdev) != sectors:
+            if self.count_sectors() != sectors:
                 raise ActionFailed("the volume will grow once its backup has ended") from None
 
     @contextlib.contextmanager
@@ -94,7 +98,7 @@ class VolumeMapping:
             )
 
         with self._locked():
-            sectors = count_sectors(os.stat(self.device).st_rdev)
+            sectors = self.count_sectors()
             self._reset(sectors)
             try:
                 self._take_snapshot(sectors)

@@ -21,7 +21,7 @@ from .upkeep import attempt, publish_report
 
 _PROBE_S: Final = 3
 _GROWN_TO: Final = "grown-to"
-"""The capacity for which DRBD and the file system were last resized."""
+"""The capacity for which DRBD was last resized, and the sectors that the file system then had."""
 
 
 def tend(instance: VolumeInstance) -> list[str]:
@@ -102,7 +102,8 @@ def _grow(instance: VolumeInstance, view: NodeView) -> None:
             return
         capacity = min(capacity, standby.capacity_bytes)
 
-    has_grown = instance.state.get(_GROWN_TO) == str(capacity)
+    # DRBD may grow only after its command has ended, when the peer has reported its new size.
+    has_grown = instance.state.get(_GROWN_TO) == f"{capacity} {instance.mapping.count_sectors()}"
     if has_grown or view.mirror.disk is not DiskState.UP_TO_DATE:
         return
 
@@ -112,8 +113,10 @@ def _grow(instance: VolumeInstance, view: NodeView) -> None:
     # The new part of two devices can differ, and the next verification would report that.
     instance.mirror.grow(is_zeroed=not instance.settings.device)
     instance.mapping.tend()
+
+    sectors = instance.mapping.count_sectors()
     mounts.grow_file_system(instance.device)
-    instance.state.set(_GROWN_TO, str(capacity))
+    instance.state.set(_GROWN_TO, f"{capacity} {sectors}")
 
 
 def report(instance: VolumeInstance, faults: list[str], *, probes: bool = True) -> None:
