@@ -61,6 +61,10 @@ def test_only_a_running_old_cluster_is_refused(
 @pytest.mark.parametrize("version", COMMITS)
 def test_output_of_each_release_is_understood(daemons: Releases, tmp_path: Path, version: str):
     old = unpacked(tmp_path, version)
+    if version == "0.1.0":  # it needs a flag that some builds of Python lack
+        disk = old / "pcsx/daemon/io/disk.py"
+        disk.write_text(disk.read_text().replace("os.RWF_DSYNC", "0"))
+
     pcsx = f'cd {old} && PCSX_SOCKET={daemons["n1"].socket} exec {sys.executable} -m pcsx "$@"'
     daemons.start_from(old, "n1")
     assert not is_refused(tmp_path, pcsx)
