@@ -75,6 +75,8 @@ class CommandContext:
 
         self.accepted: set[str] = set()
         """Codes of errors that do not apply, because this command removes their cause."""
+        self.unprepared: set[str] = set()
+        """The resources whose starts cannot be checked, because a dry run sends no files."""
         self.is_import = False
         """The change comes from a backup or another cluster, so its errors are only warnings."""
 
@@ -294,6 +296,10 @@ class CommandContext:
     def accept_error(self, code: str) -> None:
         """Do not report the error *code*, because this command removes its cause."""
         self.accepted.add(code)
+
+    def mark_unprepared(self, ids: Iterable[str]) -> None:
+        """Keep the guard from asking the nodes about the resources *ids*."""
+        self.unprepared.update(ids)
 
     # --- other effects
 

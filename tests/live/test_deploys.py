@@ -81,6 +81,14 @@ def test_blank_standby_runs_the_same_release_as_the_same_user(cluster: Cluster):
 
 
 @pytest.mark.gate
+def test_dry_run_of_a_new_release_is_not_refused_for_its_unsent_files(cluster: Cluster):
+    ran = deploy(cluster, 2, "--dry-run --json")
+
+    assert json.loads(ran.out)["changed"]
+    assert versions(cluster) == ["1", "1", "1"]
+
+
+@pytest.mark.gate
 def test_cluster_rolls_back_a_broken_release_without_the_command(cluster: Cluster):
     deploy(cluster, "broken", options="")
 

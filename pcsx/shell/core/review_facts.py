@@ -129,4 +129,4 @@ class _RunFacts:
     def check_starts(self, cib: Cib, resources: Collection[str]) -> Precheck:
         from pcsx.shell.agents.precheck import check_starts
 
-        return check_starts(cib, resources)
+        return check_starts(cib, set(resources) - self._run.unprepared)

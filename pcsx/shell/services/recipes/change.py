@@ -342,6 +342,7 @@ class ServiceChange:
         changed = [planned for planned in self._services if planned.merge.has_changed]
         if unprepared := [planned for planned in changed if planned.is_unprepared]:
             self._run.accept_error("cannot-start")
+            self._run.mark_unprepared(_ids_of(unprepared))
             self._run.note(_describe_unprepared(unprepared), code="not-checked")
         if checked := [planned for planned in changed if not planned.is_unprepared]:
             findings += self._check_readiness(checked, findings)
