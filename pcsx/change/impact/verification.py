@@ -18,7 +18,7 @@ from pcsx.pe.constraints.dependencies import dependency_relations, transitive_de
 from pcsx.pe.model import WorkingSet
 from pcsx.pe.read.working_set import working_set
 from pcsx.pe.schedule import decide
-from pcsx.pe.transition import ActionKind
+from pcsx.pe.transition import ActionKind, GraphAction
 
 _TASKS: Final = ("start", "stop", "promote", "demote", "migrate_to")
 
@@ -129,5 +129,18 @@ def find_missing_parts(
 
 def _planned_resources(work: WorkingSet) -> set[str]:
     """Return the primitives that have actions left, and an empty id if a node has."""
-    actions = (step for step in decide(work).actions if step.kind is not ActionKind.PSEUDO)
-    return {(action.resource or "").partition(":")[0] for action in actions}
+    return {
+        (action.resource or "").partition(":")[0]
+        for action in decide(work).actions
+        if action.kind is not ActionKind.PSEUDO and not _clears_nothing(work, action)
+    }
+
+
+def _clears_nothing(work: WorkingSet, action: GraphAction) -> bool:
+    """The record of a failure with former parameters stays, so each plan clears its count again."""
+    if action.task != "clear_failcount":
+        return False
+
+    prefix = f"fail-count-{action.resource}#"
+    nodes = (node for node in work.nodes if node.name == action.node)
+    return not any(name.startswith(prefix) for node in nodes for name in node.attrs)
