@@ -98,8 +98,9 @@ class LabCloud(Cloud):
 class HetznerLab(RoutedLab):
     """See the module's docstring. `cloud.faults` makes the API misbehave."""
 
-    def __init__(self, count: int) -> None:
+    def __init__(self, count: int, *, is_standalone: bool = False) -> None:
         super().__init__(count, has_public_cards=True)
+        self._is_standalone = is_standalone
         self.machines = [HetznerMachine(self, number) for number in range(1, count + 1)]
         self.cloud = LabCloud(self)
         self.comes_back = True
@@ -114,6 +115,8 @@ class HetznerLab(RoutedLab):
         self.environment |= {"HCLOUD_ENDPOINT": self._stand_in.url, "no_proxy": SERVER}
         self.environment.pop("SSL_CERT_FILE", None)
         self.environment.pop("SSL_CERT_DIR", None)
+        if not self._is_standalone:  # a Python that is not the system's has its own directory
+            self.environment["SSL_CERT_DIR"] = "/etc/ssl/certs"
 
         # This is where update-ca-certificates would link it.
         name = self.run(self.server, f"openssl x509 -hash -noout -in {certificate}").out.strip()

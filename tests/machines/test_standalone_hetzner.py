@@ -29,7 +29,7 @@ systemctl daemon-reload
 
 
 def test_client_gets_the_service_back_from_a_node_that_is_cut_off(binary: Path):
-    with HetznerLab(2) as lab:
+    with HetznerLab(2, is_standalone=True) as lab:
         cluster = Cluster(lab)
         lab.comes_back = False
         for machine in lab.machines:

@@ -5,6 +5,7 @@ export PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LANG=C.UTF-8 PYTHONPATH=$SO
 for directory in /etc/pcsx /var/lib/pcsx /etc/modprobe.d /lib/modprobe.d /lib/modules; do
     mkdir -p $directory && mount -t tmpfs -o mode=700 tmpfs $directory
 done
+mkdir /dev/shm
 drivers=/lib/modules/$(uname -r)/kernel/drivers
 mkdir -p $drivers/{watchdog,char}
 cp $MODULES/kernel/drivers/watchdog/{watchdog,i6300esb,softdog,ib700wdt}.ko $drivers/watchdog
@@ -16,7 +17,7 @@ busybox ip link set lo up
 
 now() { read -r NOW _ </proc/uptime; }
 pcsx() { "$PYTHON" -m pcsx "$@" </dev/null; }
-give_up() { echo "GAVE UP: $*"; busybox poweroff -f; }
+give_up() { echo "GAVE UP: $*"; cat /tmp/pcsx-bug-*.txt 2>/dev/null; busybox poweroff -f; }
 must() { "$@" || give_up "$*"; }
 
 # within SECONDS COMMAND...: repeat the command until it succeeds.
