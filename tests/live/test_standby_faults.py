@@ -144,8 +144,8 @@ FAULTS = (
     Fault("app", "chmod -x /usr/local/bin/app", "chmod +x /usr/local/bin/app", "not executable"),
     Fault("app", "userdel app", "useradd --system app", "its user app does not exist"),
     hidden("app", "/srv/app", "/srv/app does not exist"),
-    hidden("app", "/etc/app.env", "/etc/app.env does not exist"),
-    hidden("app", "/etc/app.yaml", "/etc/app.yaml does not exist"),
+    hidden("app", "/etc/app.env", "/etc/app.env is installed when the service starts"),
+    hidden("app", "/etc/app.yaml", "/etc/app.yaml is installed when the service starts"),
 )
 
 
