@@ -122,6 +122,8 @@ class HetznerLab(RoutedLab):
         name = self.run(self.server, f"openssl x509 -hash -noout -in {certificate}").out.strip()
         for machine in self.machines:
             machine.put(f"/etc/ssl/certs/{name}.0", certificate.read_bytes())
+            if not self._is_standalone:
+                machine.put("/etc/default/pcsx", b"SSL_CERT_DIR=/etc/ssl/certs\n")
             machine.put(TOKEN_FILE, f"{TOKEN}\n".encode(), 0o600)
             machine.put(shop.PROGRAM, _DUAL_STACK_SHOP.encode(), 0o755)
 
