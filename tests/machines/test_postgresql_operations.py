@@ -112,7 +112,7 @@ def test_slots_survive_a_failover_or_status_warns(database: Database):
         "'cdc', NULL, NULL, 'proto_version', '1', 'publication_names', 'everything')"
     )
     database.sql("n1", "CREATE PUBLICATION everything FOR ALL TABLES")
-    option = {} if syncs else {", failover => true": ""}
+    option = {} if syncs else {", failover => true": "", "=logical": "=logical --force"}
     run_section(database, SETTINGS, "Replication slots", **option)
     database.sql("n1", "SELECT pg_create_physical_replication_slot('barman', true)")
     if not syncs:
