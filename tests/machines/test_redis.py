@@ -263,8 +263,9 @@ def test_a_resource_with_the_stock_agent_is_switched_without_a_restart(cluster: 
     # The agent's records outlive the resource, as its data does.
     cluster.run("pcsx property unset cache-server-data-status cache-server_REPL_INFO --force")
     unquote = 's/^\\(requirepass\\) "\\(.*\\)"/\\1 \\2/; /^replicaof/d; /redis.conf.pcsx/d'
+    # CONFIG REWRITE has put the agent's key into the file, and that key is deleted with the data.
     cluster.machines.everywhere(
-        f"sed -i '{unquote}' /etc/redis/redis.conf; rm -rf /var/lib/redis/*"
+        f"sed -i '{unquote}; /^tls-/d' /etc/redis/redis.conf; rm -rf /var/lib/redis/*"
     )
     recipe = section(PAGE, "Set up Redis")[-1][1]
     cluster.run(f"{recipe} agent=heartbeat encryption=none")
