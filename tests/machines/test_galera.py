@@ -22,7 +22,7 @@ from tests.machines.writes import NumberWriter
 pytestmark = pytest.mark.live
 
 PAGE = "services/galera"
-PACKAGES = "mariadb-server mariadb-backup galera-4 redis-server"
+PACKAGES = "mariadb-server mariadb-backup galera-4 openssl redis-server"
 SERVERS = ["n1", "n2", "n3"]
 CLIENT = f"timeout 2 mariadb --skip-ssl -h {NET}.82 -u app -pPASSWORD app"
 
