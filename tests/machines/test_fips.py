@@ -114,7 +114,7 @@ def test_remote_node_runs_a_resource(cluster: Cluster):
     cluster.run(f"pcsx constraint location marker prefers {SPARE}")
     cluster.run("pcsx resource enable marker")
     until(lambda: cluster.place("marker") == SPARE, PATIENCE_S, "it runs on the remote node")
-    assert "Cipher suite: fips" in cluster.run("pcsx cluster cipher status", SPARE)
+    assert "Cipher suite: fips" in cluster.run("pcsx cluster cipher status")
     cluster.run(f"pcsx resource delete marker && pcsx cluster node delete-remote {SPARE}")
     until(
         lambda: "not in a cluster" in cluster.run("pcsx status; :", SPARE),
