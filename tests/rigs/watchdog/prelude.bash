@@ -46,7 +46,7 @@ stop_daemon() {
 
 create_cluster() {
     start_daemon
-    must pcsx cluster setup prod n1=127.0.0.1 --fencing "$1"
+    must pcsx cluster setup prod n1=127.0.0.1 --profile standard --fencing "$1"
 }
 
 # Stops the brain, and prints the time since then until the machine is reset.
