@@ -1,6 +1,6 @@
 """The daemon with Linux's own watchdog drivers, as a cluster of one emulated machine.
 
-Each script ends by hanging the brain. Feeding continues for half of the timeout after that.
+Each script ends by hanging the brain. Feeding ends within half of the timeout after that.
 """
 
 from __future__ import annotations
@@ -41,12 +41,12 @@ def seconds_until_reset(console: str) -> float:
 
 
 def assert_reset_by_watchdog(console: str) -> None:
-    assert 1.2 * TIMEOUT_S < seconds_until_reset(console) < 1.6 * TIMEOUT_S
+    assert 0.9 * TIMEOUT_S < seconds_until_reset(console) < 1.6 * TIMEOUT_S
     assert "cannot be relied on" not in console and "has not fired" not in console
 
 
 def assert_reset_by_heart(console: str) -> None:
-    assert 1.6 * TIMEOUT_S < seconds_until_reset(console) < 2 * TIMEOUT_S
+    assert 1.15 * TIMEOUT_S < seconds_until_reset(console) < 1.85 * TIMEOUT_S
     assert "resetting this machine, because its watchdog has not fired" in console
 
 
