@@ -225,6 +225,9 @@ def test_a_new_node_stops_nothing_and_becomes_a_server(
     fixes = re.findall(r"Run on n4:\n +(.*)", refused.out)
     assert refused.status == 1 and len(fixes) == 2, refused.out
     cluster.run(" && ".join(fixes), "n4")
+    # With the default method, encryption would need stunnel.
+    method = "echo wsrep_sst_method=mariabackup >>/etc/mysql/mariadb.conf.d/zz-galera.cnf"
+    cluster.run(method, "n4")
     with outage(writer, figure, "when a server is added"):
         follow(cluster, [grow])
     assert promoted(cluster) == [*SERVERS, "n4"]
