@@ -85,4 +85,4 @@ def test_diskless_sbd_becomes_watchdog_fencing_without_a_reset():
         follow_instructions(site)
         assert all(map(machines.is_on, machines.nodes))
         check_failover(site)
-        assert "watchdog" in site.run("pcsx stonith history")
+        assert "lease has expired" in site.run("pcsx stonith history")
