@@ -13,7 +13,8 @@ from tests.machines.rig import Machines, until
 from tests.machines.scenario import PATIENCE_S
 
 PACKAGES = (
-    "booth drbd-utils postgresql mariadb-server files:booth-pacemaker files:resource-agents-paf"
+    "booth drbd-utils postgresql mariadb-server openssl stunnel4 "
+    "files:booth-pacemaker files:resource-agents-paf"
 )
 
 
