@@ -97,7 +97,7 @@ def test_a_peer_with_old_data_is_not_promoted(cluster: Cluster, suffix: str, fig
             assert mirror.handle("unfence", primary, "UpToDate", "UpToDate") == 0
             assert not mirror.is_banned()
 
-    cluster.run(f"pcsx node standby {primary} --wait={PATIENCE_S}")
+    cluster.run(f"pcsx node standby {primary} --force --wait={PATIENCE_S}")
     assert (cluster.place("mirror", "Promoted"), cluster.place("mirror", "Unpromoted")) == (
         "",
         peer,
