@@ -190,10 +190,13 @@ class StoredServices:
             shutil.copy(machines.folder(node) / "stored.tar", directory / f"{node}.tar")
 
     def identify_copies(self) -> list[str]:
-        """Return what changes on each node if its copy of a volume or of PostgreSQL is replaced."""
+        """Return what changes if a node's PostgreSQL or n1's copy of a volume is replaced.
+
+        n2's volumes are left out, because a stale copy is always rebuilt after a power cut.
+        """
         tokens = "grep -o '^{.token.: .[a-z0-9]*' /var/lib/pcsx-volumes/*/copy"
         inode = "stat -c %i /var/lib/postgresql/db"
-        return [ran.out for ran in self.cluster.machines.everywhere(f"{tokens} && {inode}")]
+        return [self.cluster.run(f"{tokens} && {inode}", "n1"), self.cluster.run(inode, "n2")]
 
     def restore(self, directory: Path) -> None:
         """Give the nodes the files in *directory*."""
