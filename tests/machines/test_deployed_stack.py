@@ -38,14 +38,10 @@ migrate = "docker compose run --rm web sh -c 'echo >>/data/orders'"
 """
 
 
-def replace_by_blank(cluster, node, survivor):
-    """Follow the manual's steps for a failed node, which is off."""
-    cluster.run(f"pcsx cluster node remove {node}", survivor)
-
+def join_blank(cluster, node, survivor):
+    """Follow the manual's steps for a new machine, in place of one that has been removed."""
     machine = copy.copy(cluster.machines)
     machine.nodes = [node]
-    for path in (*machine.folder(node).glob("ubd0.disk*"), machine.folder(node) / "code.json"):
-        path.unlink()
     machine.boot(node)
     machine.update_code()
     prepare_engines(machine, is_light=False)
@@ -78,7 +74,10 @@ def test_stack_survives_a_power_cut_and_the_replacement_of_a_machine():
         orders.place()
         with machines.unplugged(first):
             orders.place()
-        replace_by_blank(cluster, first, second)
+            # Later, its BMC would have switched it on again.
+            cluster.run(f"pcsx cluster node remove {first}", second)
+            machines.erase(first)
+        join_blank(cluster, first, second)
 
         assert await_two_copies(cluster, second) == first
         orders.place()
