@@ -102,7 +102,8 @@ def test_move_does_not_wait_for_a_hung_backup(shop: BackedUpShop):
     cluster.run("pcsx job run shop-backup")
     on_active(
         shop,
-        "until mountpoint -q /run/pcsx-volumes/*/snapshot; do sleep .1; done; sleep 1; "
+        "until mountpoint -q /run/pcsx-volumes/*/snapshot; do sleep .1; done; "
+        "until grep -qsx restic /proc/[0-9]*/comm; do sleep .05; done; "
         "systemctl kill --signal=STOP pcsx-job-shop-backup",
     )
     assert shop.ask(8) and count_snapshots(shop) == 1
