@@ -40,6 +40,7 @@ def test_dpkg_lifts_only_seals_and_only_while_it_runs(hook, tmp_path):
     (tmp_path / "root/var/lib/dpkg").mkdir(parents=True)
     options = (f"--root={tmp_path}/root", "--force-not-root", "--force-bad-path", "--log=/dev/null")
     environment = {"HOME": str(tmp_path), "PATH": f"{tmp_path}:{os.defpath}"}
+    environment["PYTHONPATH"] = os.pathsep.join(sys.path)  # pcsx need not be installed
     output = subprocess.check_output(
         ["dpkg", *options, "--configure", "--pending"], env=environment, text=True
     )
