@@ -90,7 +90,9 @@ def test_mirrors_keep_writing_without_free_memory(
     scans_before = {node: count_event(machines, node, "pgscan_direct") for node in NODES}
 
     def apply_pressure(mirror: PlainDrbd) -> float:
-        line = f"pressure {mirror.directory} {SECONDS}"
+        # In the unit that takes the rig's commands, each OOM kill would restart that unit.
+        scope = "systemd-run --quiet --scope --property=OOMPolicy=continue"
+        line = f"{scope} pressure {mirror.directory} {SECONDS}"
         return float(machines.run(mirror.primary, line, timeout_s=SECONDS + 180).out.split()[-1])
 
     with ThreadPoolExecutor() as threads:
