@@ -136,7 +136,9 @@ def test_service_health_check_and_fence_agent_run_without_denials(
 
     daemon = "ps -o label= -p $(systemctl show --value -p MainPID pcsx)"
     assert labelled_types(machine, daemon) == {types["cluster_t"]}
-    assert labelled_types(machine, "ps -o label= -C nginx") == {"httpd_t"}
+    # The agent's script is called nginx too.
+    server = "ps -o label= -p $(pgrep -d, -f '^nginx: (master|worker)')"
+    assert labelled_types(machine, server) == {"httpd_t"}
     assert labelled_types(machine, "ls -RZ /var/lib/pcsx") == {types["cluster_var_lib_t"]}
     assert labelled_types(machine, "ls -dZ /run/pcsx/pcsx.sock") == {types["cluster_var_run_t"]}
 
