@@ -154,7 +154,7 @@ class IsolationWatcher:
             if time.monotonic() >= refresh_s:
                 refresh_s = time.monotonic() + _REFRESH_S
                 with contextlib.suppress(Rejected):  # it is busy with a script
-                    info = client.info()
+                    info = _read_info(client)
                     if info["role"] != "master":
                         break
                     _update_probes(probes, _list_replicas(info), port)
@@ -210,6 +210,15 @@ class _Confirmation:
                 self._excused = silent
                 return
         time.sleep(_RETRY_S)
+
+
+def _read_info(client: LocalClient) -> Info:
+    """Return the fields of INFO. Raise `NoAnswer` only if a new connection fails too."""
+    try:
+        return client.info()
+    except NoAnswer:
+        # CLIENT KILL closes the connection of a server that is still running.
+        return client.info()
 
 
 def _list_replicas(info: Info) -> list[str]:

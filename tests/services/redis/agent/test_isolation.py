@@ -92,6 +92,17 @@ def test_paused_write_is_rejected_after_the_demotion(isolated: RedisNode, writer
     eventually(lambda: not is_pausing(isolated))
 
 
+@pytest.mark.gate
+def test_watcher_reconnects_after_client_kill(nodes: list[RedisNode]):
+    primary, replica, _ = nodes
+    bring_up([primary, replica])
+    eventually(lambda: primary.health() and is_probed(replica))
+
+    # No monitor runs from here on, so nothing would start another watcher.
+    primary.ask("CLIENT", "KILL", "TYPE", "normal")
+    eventually(lambda: " cmd=info " in primary.ask("CLIENT", "LIST"))
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("event", ["replica", "quorum", "policy"])
 def test_paused_write_continues(nodes: list[RedisNode], writer: socket.socket, event: str):
