@@ -41,10 +41,16 @@ def commands(group: click.Group, path: str = "") -> Iterator[tuple[str, Command]
 ALL = dict(commands(cli.root))
 
 
+@functools.cache
+def disassemble(code: CodeType) -> list[dis.Instruction]:
+    """Most commands call the same functions."""
+    return list(dis.get_instructions(code))
+
+
 def named_in(code: CodeType, known: dict[str, object]) -> Iterator[object]:
     """Yield what *code* names: globals, imports, and the members of modules."""
     module: object = None
-    for step in dis.get_instructions(code):
+    for step in disassemble(code):
         found: object = None
         if step.opname == "IMPORT_NAME":
             module = import_module(step.argval)
@@ -87,8 +93,7 @@ def options_read(body: object) -> set[str]:
         for code in codes:
             codes += [inner for inner in code.co_consts if isinstance(inner, CodeType)]
             todo += named_in(code, each.__globals__)
-            steps = list(dis.get_instructions(code))
-            for before, step in pairwise(steps):
+            for before, step in pairwise(disassemble(code)):
                 if step.opname == "LOAD_CONST" and before.argval in READERS:
                     read.add(step.argval)
                 if step.argval == "output_format":
