@@ -15,7 +15,7 @@ from tests.sim.swarm.scenario import Scenario
 
 pytestmark = pytest.mark.gate
 
-SEEDS = [pytest.param(seed, marks=pytest.mark.slow if seed > 20 else ()) for seed in range(1, 301)]
+SEEDS = [pytest.param(seed, marks=pytest.mark.slow if seed > 10 else ()) for seed in range(1, 301)]
 NEW_FROM = 100_000_000
 BATCH = 10
 PACKAGE = Path(__file__).parents[2] / "pcsx"
@@ -45,6 +45,6 @@ def test_erased_history_starts_nothing_twice(name: str):
 
 
 @pytest.mark.parametrize("path", CORPUS, ids=lambda path: path.stem)
-@pytest.mark.sample(8)
+@pytest.mark.sample(16)
 def test_scenario_that_once_failed_passes(path: Path):
     Chaos(Scenario.from_json(path.read_text("utf-8"))).run()

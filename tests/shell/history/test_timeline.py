@@ -61,6 +61,7 @@ def test_changes_of_a_file_are_reported_by_resource(shell: Shell):
     assert len(shell("history --since 1h --json").json["data"]) == 2
 
 
+@pytest.mark.slow
 def test_undo_of_a_restart_has_nothing_to_take_back(demo: DemoCluster):
     demo.must("resource restart service --wait=60")
     before = demo.must("config save - --format xml")

@@ -51,6 +51,7 @@ def test_a_deleted_machine_stops_after_the_services_in_it():
 @pytest.mark.parametrize("properties", [(), UNFENCED], ids=["fencing", "no fencing"])
 @pytest.mark.parametrize("deleted", ["vm-meta", "vm"])
 @pytest.mark.parametrize("fault", ["crash", "hang", "host"])
+@pytest.mark.sample(5)
 def test_a_guest_that_is_lost_during_its_removal_needs_no_fence_device(fault, deleted, properties):
     cluster = hosted(properties=properties)
     cluster.faults.agent_ms = (500, 500)

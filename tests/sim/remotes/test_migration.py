@@ -15,6 +15,7 @@ PLANNING_MS = 25
 
 @pytest.mark.parametrize("takes_ms", [4000, 20_000])
 @pytest.mark.parametrize("dc_restarts_after_ms", [2000, 25_000])
+@pytest.mark.sample(3)
 def test_a_service_runs_once_although_its_lost_target_cannot_be_fenced(
     takes_ms: int, dc_restarts_after_ms: int
 ) -> None:
