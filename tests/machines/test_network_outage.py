@@ -2,6 +2,9 @@
 
 The machines have their own kernels, with softdog and the default timers. `-k "not 120"` leaves out
 the long outages.
+
+A kill must end within 1.75 s. Three of these machines on two slow cores need 0.7 to 1.7 s for
+PostgreSQL, mostly to fork, so on such a host a watchdog sometimes resets a replica.
 """
 
 from __future__ import annotations
