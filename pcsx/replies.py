@@ -41,6 +41,7 @@ class FileAccessReply(TypedDict):
     me: str
     nodes: list[FileServiceNode]
     is_upgraded: bool
+    """Always true. A command of 0.8.0 on a remote node requires the key."""
     config_version: str
     key: str
 

@@ -19,7 +19,6 @@ from pcsx.change.rules import (
     mistakes,
     regrouping,
     structure,
-    upgrades,
     virtual_ips,
 )
 from pcsx.cib.changes.change_reach import may_affect_services
@@ -80,7 +79,6 @@ SAFETY: Final = (
     ChangeRule(maintenance.check_end_of_maintenance, needs_cluster=True),
     ChangeRule(maintenance.check_held_dependents, needs_cluster=True),
     ChangeRule(guests.check_guests, needs_cluster=True),
-    ChangeRule(upgrades.check_protections, needs_cluster=True),
     ChangeRule(mistakes.check_remote_addresses, needs_cluster=True),
     ChangeRule(mistakes.check_outdated_health_checks),
 )

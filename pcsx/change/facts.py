@@ -70,9 +70,6 @@ class ReviewFacts(Protocol):
     def witness_addresses(self) -> Sequence[str]:
         """Return each `HOST:PORT` of the witness, if there is one."""
 
-    def feature_level(self) -> int | None:
-        """Return the feature level that all nodes support; None if it is unknown."""
-
     def names_written_by_agents(self, cib: Cib) -> Collection[str]:
         """Return the attributes and properties that agents wrote, according to the history."""
 

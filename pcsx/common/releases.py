@@ -4,5 +4,5 @@ from __future__ import annotations
 
 from typing import Final
 
-OLDEST_LEVEL: Final = 7
+OLDEST_LEVEL: Final = 8
 """The feature level of the oldest such release. Release 0.N has the level N."""

@@ -161,8 +161,6 @@ class CheckStarts:
     resources: tuple[str, ...] = ()
     read_committed: Callable[[], Cib] | None = None
     """Set with *resources* if *read* returns a CIB not yet committed (`readiness.prechecks`)."""
-    can_files_follow: bool = False
-    """Whether all nodes have a file service."""
     is_round: bool = False
     """Whether *read* returns the committed CIB, so that the file service gets the result."""
 

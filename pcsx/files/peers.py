@@ -22,8 +22,6 @@ class FilePeers:
 
         self._nodes = {node["name"]: node for node in reply["nodes"]}
         self.me = reply["me"]
-        self.is_upgraded = reply["is_upgraded"]
-        """Whether all nodes have a file service."""
         self.config_version = reply["config_version"]
         self.online = [name for name, node in self._nodes.items() if node["is_online"]]
         self.offline = [name for name in self._nodes if name not in self.online]

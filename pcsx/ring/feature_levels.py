@@ -21,19 +21,8 @@ Range = tuple[int, int]
 """The lowest and the highest level that a release supports."""
 
 
-FEATURES: Final[Range] = (OLDEST_LEVEL, 8)
+FEATURES: Final[Range] = (OLDEST_LEVEL, 9)
 """The levels that this release speaks."""
-
-HARDWARE_IN_JOIN: Final = 8
-"""A node that supports this level has inspected its watchdogs before it asks to join."""
-LEASE_EVENTS: Final = 8
-"""The history records that a lost node's lease has expired, instead of a fencing by watchdog."""
-WATCHDOG_LEASES: Final = 8
-"""From this level on, the log records the nodes' watchdogs, and the wait for one is shorter."""
-DATA_HOLDS: Final = 8
-"""From this level on, local data holds an application, which an upgrade may have had to move."""
-FILE_SERVICE: Final = 8
-"""From this level on, every node can store an application's files and secrets."""
 
 
 def speaks(features: Range, level: int) -> bool:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import pytest
 
 from pcsx.cib.edit import read
-from pcsx.cib.properties.options import REVISIONS
 from pcsx.services.volume.configured import find_volumes
 from tests.change.support import live
 from tests.services.volume.nodes_support import DIRECTORY, content, site
@@ -81,18 +80,3 @@ def test_visible_data_needs_a_choice_in_the_file_too(site, apply):
     text = PLAIN.replace("serve", "serve /srv/shop/shop.db")
     assert "line 1: shop keeps data in /srv/shop" in site.refused(apply(text, "--force"))
     site.must(apply(text + 'data = "none"\n'))
-
-
-@pytest.mark.parametrize(
-    ("level", "has_acls", "is_stored"), [(7, "true", False), (7, "false", True), (8, "true", True)]
-)
-def test_no_older_node_gets_revisions_to_disclose(
-    site, apply, monkeypatch, level, has_acls, is_stored
-):
-    monkeypatch.setattr("pcsx.shell.core.review_facts._RunFacts.feature_level", lambda _: level)
-    site.must(f"property set enable-acl={has_acls} --force", apply(PLAIN))
-    assert (REVISIONS in read.meta(site.cib, "shop")) is is_stored
-
-    assert site(apply(PLAIN, "--json")).json["changed"] is False
-    site.must("app set shop user=shop")
-    assert site("app export shop").out == f'{PLAIN}user = "shop"\n'

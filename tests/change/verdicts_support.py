@@ -101,12 +101,6 @@ CASES["address-limit"] = Case(
     f"primitive {ALIASES[5]}",
 )
 REDIS = "primitive cache ocf:pcsx:redis"
-CASES["mixed-releases"] = Case(
-    "mixed-releases",
-    REDIS,
-    "resource update cache encryption=tls",
-    f"{REDIS} params encryption=tls",
-)
 CASES["remote-address"] = Case(
     "hazard",
     REMOTE,

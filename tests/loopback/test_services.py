@@ -25,7 +25,7 @@ EXIT_TIMED_OUT = 6
 # Columns: a command, text in its output (can be empty), and text in its JSON data ("-" for none).
 VALID_COMMANDS = """
 ring status | Log: | role
-ring status | Feature level: 8 (this version of pcsx supports 7 to 8) | feature
+ring status | Feature level: 9 (this version of pcsx supports 8 to 9) | feature
 ring status | link 0: sent | received_bytes
 ring links | both ways | -
 ring stats | received: | drop

@@ -56,14 +56,14 @@ def test_maintenance_of_a_killed_upgrade_ends_under_an_old_leader(
 @pytest.mark.slow
 def test_node_that_skips_the_last_release_is_refused(daemons: Releases, tmp_path: Path):
     names = ("n1", "n2", "n3")
-    daemons.start_from(unpacked(tmp_path, "0.6.0"), *names)
+    daemons.start_from(unpacked(tmp_path, "0.7.0"), *names)
     daemons.must(f"cluster setup web {' '.join(daemons.words(*names))} --profile=vm")
     daemons["n3"].daemon.terminate()
     daemons["n3"].daemon.wait(60)
     daemons.start_from(HERE, "n3")
-    until(lambda: "requires feature level 7" in daemons.run("n3", "status").stderr, daemons.logs)
+    until(lambda: "requires feature level 8" in daemons.run("n3", "status").stderr, daemons.logs)
     daemons.must("property set batch-limit=7")
-    assert daemons.feature()["level"] == 6
+    assert daemons.feature()["level"] == 7
 
 
 @pytest.mark.parametrize("founder", ["n1", "n2"], ids=["old founder", "new founder"])

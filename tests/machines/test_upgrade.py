@@ -150,14 +150,14 @@ def start_database(cluster: Cluster) -> Database:
 def test_package_skips_a_release_only_in_a_stopped_cluster(deb: Path):
     with Machines(1, "upgrade-skip", light=True) as machines:
         cluster = Cluster(machines)
-        cluster.install(released_package("0.6.0"))
+        cluster.install(released_package("0.7.0"))
         cluster.start()
         cluster.run(f"pcsx cluster setup prod {cluster.first}")
         cluster.run("pcsx property set stonith-enabled=false")
         cluster.run("pcsx resource create web ocf:pcsx:dummy --wait")
         (machines.folder(cluster.first) / deb.name).write_bytes(deb.read_bytes())
-        assert "to 0.7.0 first" in cluster.run(f"! apt-get -y install /host/{deb.name} 2>&1")
-        assert "0.6.0" in cluster.run("pcsx --version") and not cluster.run("dpkg --audit")
+        assert "to 0.8.0 first" in cluster.run(f"! apt-get -y install /host/{deb.name} 2>&1")
+        assert "0.7.0" in cluster.run("pcsx --version") and not cluster.run("dpkg --audit")
         assert "Nothing is in maintenance" in cluster.run("pcsx maintenance status")
 
         cluster.run("pcsx cluster stop --all && systemctl stop pcsx")

@@ -34,11 +34,11 @@ def is_refused(place: Path, pcsx: str, *, is_active: bool = True) -> bool:
 @pytest.mark.parametrize(
     ("version", "cluster", "level", "is_active", "expected"),
     [
-        ("0.6.0", "prod", 6, True, True),
-        ("0.6.0", "prod", "", True, True),
-        ("0.6.0", "prod", OLDEST_LEVEL, True, True),
-        ("0.6.0", "", "", True, False),
-        ("0.6.0", "prod", "", False, False),
+        ("0.7.0", "prod", 7, True, True),
+        ("0.7.0", "prod", "", True, True),
+        ("0.7.0", "prod", OLDEST_LEVEL, True, True),
+        ("0.7.0", "", "", True, False),
+        ("0.7.0", "prod", "", False, False),
         (RELEASED_VERSION, "prod", OLDEST_LEVEL - 1, True, True),
         (RELEASED_VERSION, "prod", OLDEST_LEVEL, True, False),
         (RELEASED_VERSION, "prod", "", True, False),

@@ -20,10 +20,11 @@ from tests.released.tree import unpack_released
 
 RELEASED_DAEMON = """
 import asyncio, json, os, sys
-from pcsx.agents import Call, Host, bundled, invocation_of
+from pcsx.agents import bundled
+from pcsx.agents.invoke import Call, Host, invocation_of
+from pcsx.catalog import tables as catalog
 from pcsx.daemon.io import agent_forks
 from pcsx.daemon.io.children import Children
-from pcsx.services import catalog
 
 os.rename("pcsx", "replaced")
 os.symlink(sys.argv[1], "pcsx")
@@ -57,8 +58,7 @@ def test_released_daemon_reaches_each_agent_by_path_and_through_its_fork_server(
     output = subprocess.check_output(command, cwd=tmp_path, text=True)
     exits, has_forked, missing_files, adapters = json.loads(output)
 
-    # Only copy-config of 0.7.0 calls that agent. The command now waits for the end of the upgrade.
-    assert has_forked and missing_files == ["config_files.py"]
+    assert has_forked and missing_files == []
     for name in adapters:
         assert callable(import_module(f"pcsx.services.{name}.adapter").observe)
 

@@ -20,8 +20,9 @@ COMMITS = {
     "0.5.0": "7b2c220f",
     "0.6.0": "4a432ad3",
     "0.7.0": "95a125be",
+    "0.8.0": "1d9837efc",
 }
-RELEASED_VERSION = "0.7.0"
+RELEASED_VERSION = "0.8.0"
 """The last release, the only one whose nodes can run in one cluster with this version."""
 RELEASED = COMMITS[RELEASED_VERSION]
 

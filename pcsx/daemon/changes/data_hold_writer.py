@@ -15,7 +15,6 @@ from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.data_holds import DataHold, find_hold_changes
 from pcsx.daemon.state.messages import AttributesChanged
 from pcsx.daemon.state.readiness_reports import READINESS, readiness_of
-from pcsx.ring.feature_levels import DATA_HOLDS
 from pcsx.ring.port import Note, Priority
 from pcsx.text.listing import listed
 from pcsx.values import Now
@@ -75,7 +74,7 @@ class DataHoldWriter(MemberPart):
         """Propose what has changed."""
         self._due_ms = None
         state = self._cluster_state
-        if not state.leading or state.config.level < DATA_HOLDS:
+        if not state.leading:
             return []
 
         required = self._list_required()

@@ -18,6 +18,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
+from pcsx.common.fencing_hardware import FencingHardware
 from pcsx.daemon.contacts.contacts import AskNode, Contacts
 from pcsx.daemon.effects import DiscardClusterState, Effect
 from pcsx.daemon.events import ChildExited, StreamOpened
@@ -34,7 +35,7 @@ from pcsx.daemon.joining.moved_addresses import (
     parse_probe_output,
     probe_command,
 )
-from pcsx.daemon.joining.newcomer_fencing import reported_hardware, unfenceable_error
+from pcsx.daemon.joining.newcomer_fencing import unfenceable_error
 from pcsx.daemon.joining.outcomes import (
     ConfirmCode,
     EnterCluster,
@@ -188,12 +189,12 @@ class IncomingConnections:
             default_port = natural(introduction["port"])
             hosts_given = decode(tuple[str, ...], introduction["addresses"]) or (newcomer.host,)
             addresses = tuple(split_address(text, default_port) for text in hosts_given)
-            hardware = reported_hardware(introduction)
+            hardware = decode(FencingHardware, introduction.get("hardware", {}))
         except (KeyError, TypeError, ValueError) as problem:
             fault = f"the join request is invalid: {problem}"
             name = ""
             addresses = ()
-            hardware = None
+            hardware = {}
 
         if not fault and not all(address and is_numeric(address[0]) for address in addresses):
             fault = "the node's addresses must be IP addresses, not host names"
@@ -207,7 +208,7 @@ class IncomingConnections:
 
         # The leader has not been asked yet, so nothing has changed, and the token stays valid.
         member = self._life_cycle.member
-        if member is not None and hardware is not None:
+        if member is not None:
             refusal = unfenceable_error(name, hardware, member.ledger.replica.cib)
             if refusal is not None:
                 return self._send(newcomer.stream, error_as_answer(refusal))

@@ -606,7 +606,6 @@ class FencingCases:
             wanted_ms=devices_of(state.ledger.replica.cib).watchdog_ms(state.name_of(case.target)),
             keep_ms=longest_keep_ms(state.config),
             contact_ms=contact_ms,
-            lost_ms=lost_ms,
         )
         if deadline_ms is None:
             return None

@@ -17,7 +17,7 @@ class WatchdogPromise:
         self._boot = boot
 
         self.serial = 0
-        """The number of the last value that was sent; 0 until the log can record a promise."""
+        """The number of the last value that was sent; 0 until the first promise."""
         self._sent = ""
         self._last_promise: WatchdogAnnounced | None = None
         """The last promise that the log may record."""
@@ -48,13 +48,13 @@ class WatchdogPromise:
         """Return whether another node may count on a reset after a crash of this daemon."""
         return self._is_armed_for_members or self.is_binding
 
-    def on_sent(self, value: str, *, is_logged: bool) -> None:
-        """Record that *value* is being sent. *is_logged*: the log records promises."""
+    def on_sent(self, value: str) -> None:
+        """Record that *value* is being sent."""
         timeout_ms, is_promise = parse_watchdog(value)
         self._is_promised_to_members |= is_promise
         self._is_armed_for_members |= bool(timeout_ms)
 
-        is_first = is_logged and is_promise and not self.serial
+        is_first = is_promise and not self.serial
         if is_first or (self.serial and value != self._sent):
             self.serial += 1
             if is_promise:

@@ -26,7 +26,6 @@ from pcsx.daemon.state.event_history import EventHistory, HistoryEvent
 from pcsx.daemon.state.failure_fencings import FencingCause
 from pcsx.daemon.state.history_text import text_of
 from pcsx.daemon.state.ledger import Fencing
-from pcsx.ring.feature_levels import LEASE_EVENTS
 from pcsx.ring.port import PeerReach
 from pcsx.ring.transport.frames import Reach, ReachReason
 from pcsx.text import released_texts
@@ -235,8 +234,7 @@ class NodeEvents:
         return result if recorded_intent is not None else None
 
     def _is_lease_wait(self, case: Fencing) -> bool:
-        state = self._cluster_state
-        return state.config.level >= LEASE_EVENTS and LeaseCases(state).is_lease_wait(case)
+        return LeaseCases(self._cluster_state).is_lease_wait(case)
 
     def _build_intent(self, case: Fencing, history: EventHistory, now: Now) -> HistoryEvent:
         state = self._cluster_state

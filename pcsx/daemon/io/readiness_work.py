@@ -109,7 +109,6 @@ class ReadinessWork:
                 previous=order.cache,
                 activity=order.activity,
                 config_key=order.config_key,
-                can_files_follow=order.can_files_follow,
             )
 
         if order.read_committed is not None:  # a precheck, which caches nothing
@@ -128,7 +127,7 @@ class ReadinessWork:
             DataSearch(selected, facts_of_host(order.host), activity, {}).add_to(report)
             return RoundResult(report, CheckCache())
         result = run(checks)
-        if order.is_round and order.can_files_follow:
+        if order.is_round:
             self._coverage.add_to(result, checks, cib, order.activity, order.wall)
         result.report["alerts"] = find_missing_alert_files(alert_recipients(cib, order.wall))
 

@@ -87,12 +87,11 @@ def check_all(
     activity: Activity | None = None,
     *,
     config_key: bytes,
-    can_files_follow: bool = False,
 ) -> RoundResult:
     """Run one round of *checks* on this machine. *previous* is the cache from the last round.
 
-    *config_key* is the key for the digests of configuration files. If *can_files_follow*, they
-    leave out the files that the file service compares.
+    *config_key* is the key for the digests of configuration files. They leave out the files
+    that the file service compares.
     """
     node = facts_of_host(host)
     checker_for = partial(
@@ -101,7 +100,6 @@ def check_all(
         ready_dir=ready_dir,
         node=node,
         key=config_key,
-        can_files_follow=can_files_follow,
     )
     stamp = cache(_fingerprint_files)
     is_run_full = is_run_directory_full()
@@ -136,7 +134,6 @@ class _Checker:
         ready_dir: str,
         node: MachineFacts,
         key: bytes,
-        can_files_follow: bool,
     ) -> None:
         self._check = check
         self._host = host
@@ -160,7 +157,6 @@ class _Checker:
         self._used_disks: list[tuple[str, str]] = []
 
         self._config_key = key
-        self._can_files_follow = can_files_follow
         # The instances of a clone usually have settings of their own, such as a node's address.
         self._compares_config = not check.is_clone and "files" not in check.skipped
         self._config_sources = config_sources.listed_in_meta(check, COMPARE_FILES)
@@ -213,9 +209,7 @@ class _Checker:
             id = self._check.resource
             reader = ConfigReader(self._check, self._config_key, self._excuses.moves_with_service)
             sources = [
-                path
-                for path in examined.coverage.sources
-                if not (self._can_files_follow and config_sources.can_be_copied(path))
+                path for path in examined.coverage.sources if not config_sources.can_be_copied(path)
             ]
             configs[id] = reader.read(sources, is_running=id in activity.running)
 

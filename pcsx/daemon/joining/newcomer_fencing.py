@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-
 from pcsx.cib.document import Cib
 from pcsx.cib.nodes.fence_reach import covering
 from pcsx.cib.nodes.fencing import devices_of
@@ -11,19 +9,6 @@ from pcsx.cib.properties.cluster_options import cluster_options
 from pcsx.common.fencing_hardware import ENABLE_COMMAND, FencingHardware, WatchdogSearch
 from pcsx.errors import Failed
 from pcsx.readiness.watchdogs import check_watchdog
-from pcsx.ring.feature_levels import HARDWARE_IN_JOIN
-from pcsx.text.typed_json import decode
-
-
-def reported_hardware(introduction: Mapping[str, object]) -> FencingHardware | None:
-    """Return the hardware in a join request; None if the node's release does not report it.
-
-    Raise KeyError or ValueError if the request is invalid.
-    """
-    _, highest_level = decode(tuple[int, int], introduction["features"])
-    if highest_level < HARDWARE_IN_JOIN:
-        return None
-    return decode(FencingHardware, introduction.get("hardware", {}))
 
 
 def unfenceable_error(name: str, hardware: FencingHardware, cib: Cib) -> Failed | None:

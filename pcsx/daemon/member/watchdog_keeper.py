@@ -37,7 +37,6 @@ from pcsx.daemon.state.lease_times import LeaseTimes, least_feed_ms
 from pcsx.daemon.state.node_states import RUNS_PACEMAKER
 from pcsx.daemon.state.watchdog_attribute import WATCHDOG, WATCHDOG_SERIAL, WatchdogAnnounced
 from pcsx.ring import port
-from pcsx.ring.feature_levels import WATCHDOG_LEASES
 from pcsx.ring.port import SendFrame
 from pcsx.ring.quorum import Voters, keep_ms
 from pcsx.ring.ring import Ring
@@ -234,7 +233,7 @@ class WatchdogKeeper(MemberPart):
         """Send those of the watchdog's attributes that have changed."""
         state = self._cluster_state
         value = self.policy.attribute
-        self.promise.on_sent(value, is_logged=state.config.level >= WATCHDOG_LEASES)
+        self.promise.on_sent(value)
 
         attributes = (
             (WATCHDOG, value),

@@ -39,7 +39,6 @@ from pcsx.readiness.prechecks import FRESH_MAX
 from pcsx.readiness.reports import FAULTS, INVALID, collect_remarks, empty_report
 from pcsx.readiness.round_model import Activity, CheckCache, LocalDataFiles, WatchedProgram
 from pcsx.ring import port
-from pcsx.ring.feature_levels import DATA_HOLDS, FILE_SERVICE
 from pcsx.ring.port import Note, Priority
 from pcsx.values import Now
 
@@ -92,8 +91,6 @@ class ReadinessChecks(MemberPart):
         self._check_cache = CheckCache()
         self._watched: frozenset[str] = frozenset()
         """The result of `_list_watched` when the last round began."""
-        self._could_files_follow = self._can_files_follow()
-        """The same for `_can_files_follow`."""
         self.runs = ServiceRuns(local)
         self._comparison = StandbyComparison()
         self._recovery = StartRecovery(local.attributes)
@@ -144,18 +141,13 @@ class ReadinessChecks(MemberPart):
         return []
 
     def _on_watch_changed(self, _news: object, now: Now) -> list[Effect]:
-        is_upgraded = self._can_files_follow() != self._could_files_follow
-        return self.check_soon(now) if is_upgraded or self._list_watched() != self._watched else []
-
-    def _can_files_follow(self) -> bool:
-        return self._cluster_state.config.level >= FILE_SERVICE
+        return self.check_soon(now) if self._list_watched() != self._watched else []
 
     def _list_watched(self) -> frozenset[str]:
         """Return the applications that local data would hold here."""
         # While the log is replayed, a hold may still be unknown, and the report would release it.
         state = self._cluster_state
-        is_current = state.ledger.boots.is_admitted(state.me, self._boot)
-        if state.config.level < DATA_HOLDS or not is_current:
+        if not state.ledger.boots.is_admitted(state.me, self._boot):
             return frozenset()
         return list_requiring_data(state.ledger.replica.cib)
 
@@ -253,7 +245,6 @@ class ReadinessChecks(MemberPart):
             resources=resources,
             read_committed=committed,
             config_key=self._config_key(),
-            can_files_follow=self._can_files_follow(),
         )
 
     def recheck_if_outdated(self, precheck: StartReport, ids: tuple[str, ...], now: Now) -> None:
@@ -307,7 +298,6 @@ class ReadinessChecks(MemberPart):
 
         # Until this round has ended, a failover would not know of such an application's data.
         self._watched = self._list_watched()
-        self._could_files_follow = self._can_files_follow()
         is_urgent = not self._watched.isdisjoint(self._changed_resources)
         self._changed_resources = set()
 
@@ -328,7 +318,6 @@ class ReadinessChecks(MemberPart):
                 is_awaited=is_awaited,
                 activity=activity,
                 config_key=self._config_key(),
-                can_files_follow=self._could_files_follow,
                 is_round=True,
             )
         ]

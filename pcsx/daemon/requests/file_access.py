@@ -9,7 +9,6 @@ from pcsx.daemon.requests.context import RequestContext
 from pcsx.errors import Failed
 from pcsx.protocol import FileAccess
 from pcsx.replies import FileAccessReply, FileServiceNode
-from pcsx.ring.feature_levels import FILE_SERVICE
 from pcsx.values import Now
 
 
@@ -35,7 +34,7 @@ def grant(context: RequestContext, request: FileAccess, _now: Now) -> FileAccess
     return FileAccessReply(
         me=str(state.name),
         nodes=nodes,
-        is_upgraded=state.config.level >= FILE_SERVICE,
+        is_upgraded=True,
         config_version=str(state.ledger.replica.cib.version),
         key=key.hex(),
     )

@@ -734,7 +734,7 @@ class ClusterState:
         """Return whether node *id* obeys an order to reset itself, with a watchdog as the proof."""
         announced = self.watchdog_of(id)
         wanted_ms = devices_of(self.ledger.replica.cib).watchdog_ms(self.name_of(id))
-        return bool(announced.serial) and is_watchdog_usable(announced, wanted_ms=wanted_ms)
+        return is_watchdog_usable(announced, wanted_ms=wanted_ms)
 
     @property
     def has_watchdog(self) -> bool:

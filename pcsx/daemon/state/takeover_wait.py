@@ -189,26 +189,18 @@ def watchdog_deadline_ms(
     wanted_ms: int,
     keep_ms: int,
     contact_ms: int,
-    lost_ms: int,
 ) -> int | None:
     """Return when a lost node's services have stopped or its watchdog has fired; None: never.
 
-    Its lease was last renewed no later than *contact_ms*, and it has not been a member since
-    *lost_ms*. docs/internals/watchdogs.md explains the waits.
+    Its lease was last renewed no later than *contact_ms*. docs/internals/watchdogs.md explains
+    the waits.
     """
     if not is_watchdog_usable(announced, wanted_ms=wanted_ms):
         return None
 
     timeout_ms, _ = parse_watchdog(announced.value)
-    if announced.serial:
-        wait_ms = max(LeaseTimes(keep_ms, timeout_ms).wait_ms, keep_ms + wanted_ms)
-        return contact_ms + _add_drift_margin(wait_ms)
-
-    # Below feature level 8, the node may run release 0.7, which feeds until it has lost quorum. It
-    # also makes its promise without quorum, and stops feeding only then.
-    reset_ms = max(wanted_ms, 2 * timeout_ms)
-    after_contact_ms = contact_ms + _add_drift_margin(keep_ms + reset_ms)
-    return max(after_contact_ms, lost_ms + _add_drift_margin(reset_ms))
+    wait_ms = max(LeaseTimes(keep_ms, timeout_ms).wait_ms, keep_ms + wanted_ms)
+    return contact_ms + _add_drift_margin(wait_ms)
 
 
 def watchdog_of(node_state: NodeStatusTable | None) -> tuple[int, bool]:

@@ -124,7 +124,7 @@ class FileFollower:
 
         with self._lock:
             self._members = members
-            online = members.others if members.is_upgraded else []
+            online = members.others
             self._has_news |= self._peers.keys() != set(online)
             self._peers = {node: self._peers.get(node) or _Peer() for node in online}
 

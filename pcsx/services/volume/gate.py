@@ -26,8 +26,6 @@ from pcsx.services.volume.settings import VolumeSettings
 from pcsx.text.listing import listed
 from pcsx.values import parse_duration_ms
 
-_REPORTING_LEVEL: Final = 8
-"""The feature level from which a node's agent reports its files."""
 _FAST_DISK_FACTOR: Final = 10
 """How much faster than `sizing` assumes a copy may well be."""
 
@@ -183,11 +181,6 @@ class _Gate:
     def _check_empty_volume(self) -> Iterator[Finding]:
         id = self._volume.id
         empty = self._list_empty()
-        level = self._change.facts.feature_level() if empty else None
-        if level is not None and level < _REPORTING_LEVEL:
-            text = f"some nodes run a release that cannot confirm that {listed(empty)} is empty"
-            yield Finding.error("mixed-releases", id, text, hint="Upgrade all nodes first.")
-
         has_files = any(self._has_files(node, path) for node in self._answers for path in empty)
         if self._change.is_import and empty == self._pending and not has_files:
             text = f"no node has a copy of {id} or any files in {listed(empty)}"
@@ -275,6 +268,4 @@ class _Gate:
 
         if self._volume.record is None:
             yield from suitability.check_storage(node, inspection, self._settings)
-            # Release 0.7 neither reports this, nor answers the queries about modules.
-            if "storage_fault" in inspection:
-                yield from readiness.check_modules(node, is_encrypted=self._settings.is_encrypted)
+            yield from readiness.check_modules(node, is_encrypted=self._settings.is_encrypted)

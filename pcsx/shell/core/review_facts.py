@@ -102,15 +102,6 @@ class _RunFacts:
         witness = self._run.source.call(QuorumInfo())["witness"]
         return list(witness["addresses"]) if witness else []
 
-    def feature_level(self) -> int | None:
-        from pcsx.protocol import RingStatus
-
-        try:
-            level: int = self._run.source.call(RingStatus())["feature"]["level"]
-        except PcsxError:
-            return None
-        return level
-
     def names_written_by_agents(self, cib: Cib) -> Collection[str]:
         from pcsx.cib.changes.history import ChangeHistory
 

@@ -24,8 +24,6 @@ class FollowedFiles:
         self.id = id
         self._primitives = primitives
         self._peers = FilePeers()
-        if not self._peers.is_upgraded:
-            raise Failed("files cannot be copied while a node runs an older pcsx", "Upgrade it.")
 
         self.refresh()
         self.unreached = [*self._peers.offline]

@@ -29,21 +29,22 @@ def commands(policy: WatchdogPolicy, *, quorate: bool, now: Now = NOW) -> list[G
     return policy.next_commands(now, quorate=quorate, feed_until_ms=None)
 
 
-def withdrawn(*, is_logged: bool = False) -> tuple[WatchdogPolicy, WatchdogPromise]:
+def withdrawn() -> tuple[WatchdogPolicy, WatchdogPromise]:
     """Return a policy that has made its promise, and is sending the withdrawal."""
     promise = WatchdogPromise(1, 1)
     policy = armed(-1, promise)
-    promise.on_sent(policy.attribute, is_logged=is_logged)
+    promise.on_sent(policy.attribute)
     assert commands(policy, quorate=True) == [Guard(Watch.PET)]
 
     policy.set_maintenance(True)
     policy.decide_promise(is_lease_fresh=True)
-    promise.on_sent(policy.attribute, is_logged=is_logged)
+    promise.on_sent(policy.attribute)
     return policy, promise
 
 
 def test_promise_binds_until_all_members_have_the_withdrawal():
     policy, promise = withdrawn()
+    promise.recorded = WatchdogAnnounced(1, 1, 2, "paused")
     promise.on_delivered("5000:quorum")
     assert policy.needs_lease and commands(policy, quorate=True) == []
 
@@ -54,7 +55,7 @@ def test_promise_binds_until_all_members_have_the_withdrawal():
 
 
 def test_promise_that_the_log_may_have_binds_until_the_log_has_the_withdrawal():
-    policy, promise = withdrawn(is_logged=True)
+    policy, promise = withdrawn()
     promise.on_delivered("paused")
     for recorded in (None, WatchdogAnnounced(1, 1, 1, "5000:quorum")):
         promise.recorded = recorded
@@ -73,6 +74,7 @@ def test_promise_of_the_previous_boot_binds_while_the_log_has_it():
 def test_watchdog_stays_paused_after_maintenance_until_it_is_armed_again():
     policy, promise = withdrawn()
     promise.on_delivered("paused")
+    promise.recorded = WatchdogAnnounced(1, 1, 2, "paused")
     commands(policy, quorate=True)
 
     policy.set_maintenance(False)
@@ -153,14 +155,15 @@ def test_timeout_changes_only_once_no_node_relies_on_the_former_one():
     policy = armed(-1, promise)
     policy.wanted_timeout_s = 5
     assert commands(policy, quorate=True) == [Guard(Watch.PET, timeout_s=5)]
-    promise.on_sent(policy.attribute, is_logged=False)
+    promise.on_sent(policy.attribute)
 
     policy.wanted_timeout_s = 30
     assert policy.attribute == ""
-    promise.on_sent("", is_logged=False)
+    promise.on_sent("")
     assert commands(policy, quorate=True) == []
 
     promise.on_delivered("")
+    promise.recorded = WatchdogAnnounced(1, 1, 2, "")
     rearming = commands(policy, quorate=True)
     assert rearming == [Guard(Watch.DISARM, timeout_s=30), Guard(Watch.PET, timeout_s=30)]
 
@@ -180,9 +183,9 @@ def test_discovered_watchdog_is_disarmed_only_once_all_know_that():
     policy = armed(0, promise)
     policy.is_discovered = True
     policy.search = WatchdogSearch.HARDWARE
-    promise.on_sent(policy.attribute, is_logged=False)
+    promise.on_sent(policy.attribute)
     policy.search = WatchdogSearch.NONE
-    promise.on_sent(policy.attribute, is_logged=False)
+    promise.on_sent(policy.attribute)
     assert commands(policy, quorate=True) == [Guard(Watch.PET)]
     promise.on_delivered(policy.attribute)
     assert commands(policy, quorate=False) == []

@@ -350,7 +350,7 @@ def test_a_node_that_never_comes_into_the_ring_undoes_all():
 
 
 @pytest.mark.parametrize(
-    ("founder", "last", "level"), [((7, 8), (7, 8), 8), ((7, 8), (6, 7), 7), ((6, 7), (7, 8), 7)]
+    ("founder", "last", "level"), [((8, 9), (8, 9), 9), ((8, 9), (7, 8), 8), ((7, 8), (8, 9), 8)]
 )
 def test_a_cluster_is_founded_at_the_highest_level_that_all_speak(founder, last, level):
     network = create_network()
@@ -373,14 +373,14 @@ def test_ring_that_no_node_reached_is_reported_as_a_whole():
 
 
 @pytest.mark.parametrize(
-    ("old", "message"), [("n1", "upgrade all nodes to pcsx 0.7 first"), ("n2", "not compatible")]
+    ("old", "message"), [("n1", "upgrade all nodes to pcsx 0.8 first"), ("n2", "not compatible")]
 )
 def test_setup_with_a_node_before_the_last_release_is_refused(old, message, monkeypatch):
     network = create_network()
     own = network.machines[old].own
-    own.me = replace(own.me, features=(5, 6))
+    own.me = replace(own.me, features=(6, 7))
     if old == "n1":  # an old founder has no objection to its own release
-        monkeypatch.setattr("pcsx.daemon.joining.survey.FEATURES", (5, 6))
+        monkeypatch.setattr("pcsx.daemon.joining.survey.FEATURES", (6, 7))
     network.found()
     assert message in str(network.error.to_json()) and network.as_it_was()
 

@@ -8,7 +8,7 @@ from pcsx.cib.document import Cib
 from pcsx.cib.edit.properties import set_properties
 from pcsx.cib.edit.resources import PrimitiveDraft, create
 from pcsx.cib.new_cluster import first_document
-from pcsx.daemon.joining.newcomer_fencing import reported_hardware, unfenceable_error
+from pcsx.daemon.joining.newcomer_fencing import unfenceable_error
 
 RELIED_ON = {"stonith-watchdog-timeout": "-1", "arm-watchdog": "hardware"}
 FOUND = {"watchdog": "/dev/watchdog0", "driver": "i6300esb"}
@@ -52,8 +52,3 @@ def test_node_that_could_not_be_fenced_is_refused(hardware, cib, advice):
 )
 def test_other_nodes_are_admitted(hardware, cib):
     assert unfenceable_error("n4", hardware, cib) is None
-
-
-def test_empty_hardware_of_the_last_release_is_unknown_and_not_missing():
-    assert reported_hardware({"features": [6, 7], "hardware": {}}) is None
-    assert reported_hardware({"features": [7, 8], "hardware": {}}) == {}

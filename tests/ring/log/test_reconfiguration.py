@@ -72,12 +72,12 @@ def test_last_man_standing_window_is_ten_seconds_by_default() -> None:
 
 
 def test_the_feature_level_rises_by_one_when_all_nodes_speak_the_next() -> None:
-    all_speak = replace(REST, boots={1: 1, 2: 1, 3: 1}, speaks=dict.fromkeys((1, 2, 3), (7, 9)))
+    all_speak = replace(REST, boots={1: 1, 2: 1, 3: 1}, speaks=dict.fromkeys((1, 2, 3), (8, 10)))
     admitted = replace(CONFIG, nodes=tuple(replace(node, boot=1) for node in CONFIG.nodes))
     wanted = automatic_change(admitted, all_speak)
-    assert wanted is not None and wanted[0] == replace(admitted, level=8)
+    assert wanted is not None and wanted[0] == replace(admitted, level=9)
     again = automatic_change(wanted[0], all_speak)
-    assert again is not None and again[0].level == 9
+    assert again is not None and again[0].level == 10
     assert automatic_change(again[0], all_speak) is None
 
 

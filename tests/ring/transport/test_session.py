@@ -440,13 +440,13 @@ def test_a_session_that_is_not_renewed_expires_on_both_ends() -> None:
 @pytest.mark.parametrize(
     ("level", "peer_level", "peer_features", "refused"),
     [
-        (6, 6, (5, 6), "this"),
-        (6, 6, (6, 7), "this"),
+        (7, 7, (6, 7), "this"),
+        (7, 7, (7, 8), "this"),
         (1, 1, FEATURES, ""),
-        (6, 7, (6, 7), ""),
-        (7, 6, (6, 7), ""),
-        (7, 6, FEATURES, ""),
-        (7, 6, (5, 6), "peer"),
+        (7, 8, (7, 8), ""),
+        (8, 7, (7, 8), ""),
+        (8, 7, FEATURES, ""),
+        (8, 7, (6, 7), "peer"),
     ],
 )
 def test_only_the_node_that_does_not_fit_the_cluster_is_refused(

@@ -83,6 +83,8 @@ def test_no_explanation_exists_for_an_unused_code() -> None:
             "user",
         )
     }
+    # This one is given only while a release has a setting that the previous one would mishandle.
+    made.add("mixed-releases")
     assert sorted({*MEANINGS} - _given() - made) == []
 
 

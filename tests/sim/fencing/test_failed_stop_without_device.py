@@ -15,7 +15,6 @@ from tests.sim.fencing.lease_support import (
     powered_off,
     start,
 )
-from tests.sim.outages import problems_on
 
 
 def drain_with_failing_stop(cluster: Cluster, id: int) -> None:
@@ -91,14 +90,3 @@ def test_node_that_quorum_depends_on_is_not_reset():
     cluster.run(12_000)
 
     assert powered_off(cluster) == [absent]
-
-
-def test_service_waits_for_its_node_while_the_previous_release_is_in_the_cluster():
-    cluster = start(previous=(1,))
-    home = place_service(cluster, on_leader=False)
-
-    drain_with_failing_stop(cluster, home)
-    cluster.run(12_000)
-
-    assert cluster.active("db") == [f"n{home}"] and not cases(cluster)
-    assert any("cannot reset itself" in problem["text"] for problem in problems_on(cluster, home))

@@ -105,13 +105,6 @@ def test_judge_notices_a_node_that_feeds_while_its_service_runs(monkeypatch):
         await_takeover(cluster, lost)
 
 
-def test_mixed_cluster_waits_as_long_as_the_previous_release_needs():
-    cluster = start(previous=(1,))
-    lost = place_service(cluster, on_leader=False)
-    cluster.power_off(lost)
-    assert await_takeover(cluster, lost) >= 16_160 - 450
-
-
 def test_new_leader_counts_from_the_last_contact_with_its_predecessor():
     """The new leader has not heard the node for a long time, but the former leader has."""
     cluster = start(5)

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import pytest
-
 from pcsx.protocol import RemoteAdd
 from tests.sim.cluster import Cluster
 from tests.sim.fencing.watchdog_commands_support import ENABLE, unarmed
@@ -41,15 +39,3 @@ def test_remote_node_without_a_fence_device_is_refused_before_it_is_contacted(ty
     refused = typed(cluster, 1, "cluster node add-remote worker1 10.0.0.4")
     assert refused.status and "cannot fence the remote node worker1" in refused.err
     assert not any(isinstance(request, RemoteAdd) for request in typed.requests)
-
-
-@pytest.mark.slow
-def test_node_that_does_not_report_its_hardware_joins_with_a_warning(typed, monkeypatch):
-    monkeypatch.setattr("pcsx.daemon.joining.newcomer_fencing.HARDWARE_IN_JOIN", 1000)
-    cluster = unarmed()
-    typed(cluster, 1, ENABLE)
-    token = typed(cluster, 1, "cluster token").out.strip()
-
-    joined = typed(cluster, add_machine(cluster, {}), f"cluster join {token} 10.0.0.4")
-    assert joined.status == 0
-    assert "n4 has no watchdog" in joined.err and "pcsx stonith confirm n4" in joined.err

@@ -134,19 +134,6 @@ def test_node_that_returns_within_its_lease_leaves_no_fencing_record(typed, aler
     assert not claims_of_fencing(reports(typed, cluster, survivor, lost))
 
 
-def test_history_keeps_the_events_that_the_last_release_understands():
-    cluster = watched(stonith_watchdog_timeout="-1")
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(
-            "pcsx.daemon.history.node_events.LEASE_EVENTS", state(cluster, 1).config.level + 1
-        )
-        lost, survivor = lose_active_node(cluster)
-        cluster.until(lambda: cluster.active("vip") not in ([], [f"n{lost}"]), 60_000)
-
-    tasks = [event["task"] for event in events(cluster, survivor)]
-    assert "fence" in tasks and "done" in tasks and "lease-expired" not in tasks
-
-
 def test_only_a_lost_node_without_a_fence_device_is_waited_for():
     leases = LeaseCases(state(watched(stonith_watchdog_timeout="-1"), 1))
     expired = replace(LOST, verdict="done", device="watchdog")

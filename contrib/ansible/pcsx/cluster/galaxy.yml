@@ -1,6 +1,6 @@
 namespace: pcsx
 name: cluster
-version: 0.8.0
+version: 0.9.0
 readme: README.md
 authors:
   - The pcsx maintainers

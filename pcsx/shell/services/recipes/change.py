@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from functools import cache, cached_property
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 from pcsx.apps.configured import ResourceIndex, list_ids
 from pcsx.apps.keys import Values
@@ -16,16 +16,13 @@ from pcsx.apps.revisions import Revision, RevisionTrial, ServiceHistory, find_re
 from pcsx.apps.spec import RecipeSpec, ServiceSpec
 from pcsx.apps.stored import StoredService
 from pcsx.cib.document import Cib
-from pcsx.cib.edit.nodes import remote_names
 from pcsx.cib.edit.properties import set_properties
 from pcsx.cib.editable import Element, unseal
 from pcsx.cib.properties.options import REVISIONS, ROLLED_BACK
-from pcsx.cib.security.access import is_enabled
 from pcsx.errors import Failed, Finding, Refused, Severity
 from pcsx.readiness.check_results import PORT_IN_USE
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.shell.agents import machine_facts
-from pcsx.shell.core.review_facts import pending_change
 from pcsx.shell.core.run import Run
 from pcsx.shell.crm.workspace import Workspace
 from pcsx.shell.editing.session import Session
@@ -39,9 +36,6 @@ from pcsx.text.listing import listed
 
 if TYPE_CHECKING:
     from pcsx.shell.services.databases.adoption import DatabaseAdoption
-
-_WITHHOLDING_LEVEL: Final = 8
-"""The feature level from which all nodes withhold secrets from those who may not change them."""
 
 
 @dataclass
@@ -203,9 +197,6 @@ class ServiceChange:
         """
         if not isinstance(planned.spec, ServiceSpec):
             return
-        if self._would_disclose_revisions:
-            self._run.note(f"{planned.spec.id} gets no revisions until all nodes are upgraded.")
-            return
 
         id = planned.spec.id
         present = self.configured.meta(id)
@@ -251,16 +242,6 @@ class ServiceChange:
 
         is_reload = spec.is_reloaded_after(previous.spec)
         return self._trials.begin(spec.id, self.configured, running_number, is_reload=is_reload)
-
-    @cached_property
-    def _would_disclose_revisions(self) -> bool:
-        """Release 0.7.0 shows meta attributes even to those who may not read the parameters."""
-        base = self._session.base
-        if not (self._run.is_live and (is_enabled(base) or remote_names(base))):
-            return False
-        return (
-            pending_change(self._run, base, base).facts.feature_level() or 0
-        ) < _WITHHOLDING_LEVEL
 
     def _read_cib(self) -> Cib:
         """Return the configuration with the services so far."""

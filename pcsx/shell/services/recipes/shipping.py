@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, NamedTuple, TypeVar
 
-from pcsx.errors import Failed, PcsxError
+from pcsx.errors import PcsxError
 from pcsx.services.deployment.requests import FETCH, Done, FetchRequest
 from pcsx.shell.core.run import Run
 
@@ -43,11 +43,7 @@ class Shipper:
     def peers(self) -> FilePeers:
         from pcsx.files.peers import FilePeers  # most commands must not wait for cryptography
 
-        peers = FilePeers()
-        if not peers.is_upgraded:
-            text = "a release, files, variables and secrets need pcsx 0.8 on all nodes"
-            raise Failed(text, "Finish the upgrade first.")
-        return peers
+        return FilePeers()
 
     def upload(self) -> None:
         """Put the objects so far into this node's store, from which the others fetch them."""
