@@ -5,11 +5,20 @@ avoid loading the full command line interface. A fast path returns None if it ca
 call.
 """
 
-from __future__ import annotations
-
 import gc
 import os
 import sys
+
+lazy from pcsx import __version__
+lazy from pcsx.cli import run
+lazy from pcsx.sbd.reader import main as run_sbd_reader
+lazy from pcsx.shell.compat.pcs_status import main as pcs_status
+lazy from pcsx.shell.completion.ids import main as complete_ids
+lazy from pcsx.shell.completion.params import main as complete_params
+lazy from pcsx.shell.foreign.pcs_version import pcs_version
+lazy from pcsx.shell.monitor.status_fast import main as fast_status
+lazy from pcsx.tool_main import main as run_tool
+lazy from pcsx.tools.table import TOOLS
 
 GC_THRESHOLD = 100_000
 """Allocations between garbage collections. Python's default of 700 slows startup by a tenth."""
@@ -28,7 +37,7 @@ def program() -> None:
     try:
         sys.stdout.flush()
         sys.stderr.flush()
-    except (OSError, ValueError):  # let the normal shutdown report the error
+    except OSError, ValueError:  # let the normal shutdown report the error
         sys.exit(status)
     os._exit(status)
 
@@ -45,52 +54,35 @@ def main() -> int:
 def dispatch() -> int:
     """Dispatch on the command name and arguments, importing as few modules as possible."""
     name = sys.argv[0].rpartition("/")[2]
-    if name in ("pcs", "pcsd") and "--version" in sys.argv:
-        from pcsx.shell.foreign.pcs_version import pcs_version
+    asks_pcs_version = name in ("pcs", "pcsd") and "--version" in sys.argv
+    if asks_pcs_version and (version := pcs_version(sys.argv[1:])) is not None:
+        print(version)
+        return 0
 
-        if (version := pcs_version(sys.argv[1:])) is not None:
-            print(version)
-            return 0
     is_pcsx = name in ("pcsx", "pcs", "__main__.py")
     if is_pcsx and sys.argv[1:] in (["--version"], ["-V"]):
-        from pcsx import __version__
-
         print(f"pcsx {__version__}")
         return 0
+
     if sys.argv[1:3] == ["completion", "ids"]:
-        from pcsx.shell.completion.ids import main as complete_ids
-
         return complete_ids(sys.argv[3:])
-    if sys.argv[1:3] == ["completion", "reply"]:
-        from pcsx.shell.completion.params import main as complete_params
+    is_completing = sys.argv[1:3] == ["completion", "reply"]
+    if is_completing and (status := complete_params(sys.argv[3:])) is not None:
+        return status
 
-        if (status := complete_params(sys.argv[3:])) is not None:
-            return status
     if sys.argv[1:] == ["sbd-reader"]:  # the program of pcsx-sbd.service
-        from pcsx.sbd.reader import main as run_sbd_reader
-
         return run_sbd_reader()
+
     command = next((command for command in sys.argv[1:] if command[:1] != "-"), "")
-    if name == "pcs" and "status" in sys.argv:
-        from pcsx.shell.compat.pcs_status import main as pcs_status
+    if name == "pcs" and "status" in sys.argv and (status := pcs_status(sys.argv[1:])) is not None:
+        return status
+    if is_pcsx and command == "status" and (status := fast_status(sys.argv[1:])) is not None:
+        return status
 
-        if (status := pcs_status(sys.argv[1:])) is not None:
-            return status
-    if is_pcsx and command == "status":
-        from pcsx.shell.monitor.status_fast import main as fast_status
-
-        if (status := fast_status(sys.argv[1:])) is not None:
-            return status
     if command != "daemon":  # the daemon needs short collection pauses
         gc.set_threshold(GC_THRESHOLD)
-    if not is_pcsx:
-        from pcsx.tools.table import TOOLS
-
-        if name in TOOLS:
-            from pcsx.tool_main import main as run_tool
-
-            return run_tool(name, sys.argv[1:])
-    from pcsx.cli import run
+    if not is_pcsx and name in TOOLS:
+        return run_tool(name, sys.argv[1:])
 
     return run(sys.argv[1:])
 

@@ -6,8 +6,6 @@ click context object is a `Run`, which holds the global options and the output. 
 click's own parser declares its intent as `INTENT` in its module.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 from functools import cache
@@ -29,6 +27,9 @@ from pcsx.shell.core.overview import (
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import GLOBAL, WordsCommand, split_leading, take_common
 from pcsx.shell.invocation.runner import run_words
+lazy from pcsx import __version__
+lazy from pcsx.shell.core.codes import MEANINGS
+lazy from pcsx.shell.core.guesses import expand_synonym, hint_for_guess, hint_for_typo
 
 COMMANDS: Final = Path(__file__).parent / "shell" / "commands"
 PACKAGE: Final = "pcsx.shell.commands"
@@ -64,8 +65,6 @@ class RootCommand(click.Group):
         """Run the subcommand, or print the version or the help."""
         run: Run = ctx.obj
         if run.flag("version") and not ctx.args:
-            from pcsx import __version__
-
             run.print(f"pcsx {__version__}")
             return None
         if not ctx.args and run.given.keys() & {"f", "shadow"} and _is_terminal():
@@ -77,8 +76,6 @@ class RootCommand(click.Group):
             run.print(self.get_help(ctx) if show_all else "\n".join(first_screen()))
             return None
         if self.get_command(ctx, ctx.args[0]) is None:
-            from pcsx.shell.core.guesses import expand_synonym
-
             ctx.args = expand_synonym(ctx.args)
         word = ctx.args[0]
         rest = ctx.args[1:]
@@ -151,8 +148,6 @@ def _is_terminal() -> bool:
 
 def _is_code(words: list[str]) -> bool:
     """Return whether *words* is the code of a message, such as `order-loop`."""
-    from pcsx.shell.core.codes import MEANINGS
-
     return len(words) == 1 and words[0] in MEANINGS and words[0] not in summaries()
 
 
@@ -162,8 +157,6 @@ def unknown_word(word: str, known: list[str], rest: Sequence[str] = ()) -> PcsxE
     If *word* is a subcommand of another command, suggest that with the arguments *rest*: for `pcsx
     move vip`, the hint is `pcsx resource move vip`.
     """
-    from pcsx.shell.core.guesses import hint_for_guess, hint_for_typo
-
     hint = (
         hint_for_guess([word, *rest])
         or _hint_for_subcommand(word, rest)

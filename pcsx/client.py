@@ -7,8 +7,6 @@ raised here as the same exception classes.
 Applications use `Group`, `Lock`, `watch_store`, `watch_quorum` and, under `pcsx sam`, `Instance`.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os
@@ -17,7 +15,7 @@ import socket
 import sys
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
-from typing import TYPE_CHECKING, Any, Final, Self
+from typing import Any, Final, Self
 
 from pcsx.errors import Finding, NoCluster, NotAuthorised, PcsxError, Refused, TimedOut, from_json
 from pcsx.group_wire import is_json, pack_send, read_reply
@@ -28,15 +26,12 @@ from pcsx.protocol import (
     GroupSend,
     LockAcquire,
     QuorumWatch,
-    ReplyT,
     Request,
     StoreWatch,
     pack,
 )
 from pcsx.system.acting_user import acting_user
-
-if TYPE_CHECKING:
-    from pcsx.replies import ProgressMessage
+lazy from pcsx.replies import ProgressMessage
 
 DEFAULT_SOCKET = "/run/pcsx/pcsx.sock"
 _READ_SIZE: Final = 1 << 16
@@ -116,7 +111,7 @@ class Client:
         """Close the connection. The daemon still carries out the pending requests."""
         self._socket.close()
 
-    def call(
+    def call[ReplyT](
         self,
         request: Request[ReplyT],
         progress: Callable[[ProgressMessage], None] | None = None,
@@ -198,7 +193,7 @@ class Client:
         try:
             # Unlike `sendall`, this saves a system call by not polling the socket first.
             sent = os.write(self._socket.fileno(), data)
-        except (BlockingIOError, BrokenPipeError, ConnectionResetError):
+        except BlockingIOError, BrokenPipeError, ConnectionResetError:
             sent = 0
         if sent < len(data):
             with contextlib.suppress(BrokenPipeError, ConnectionResetError):

@@ -6,13 +6,12 @@ Validation does not raise: it returns all its findings, and the caller raises on
 them.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from dataclasses import field, fields
 from enum import StrEnum
 from typing import Any, ClassVar, Final, NotRequired, TypedDict
+lazy from difflib import SequenceMatcher, get_close_matches
 
 from pcsx.common.lean import dataclass
 
@@ -44,8 +43,6 @@ def did_you_mean(words: Iterable[str], known: Iterable[str], most: int = 3) -> s
     At most *most* names are suggested for each word, and only those that are nearly as close as the
     best match.
     """
-    from difflib import SequenceMatcher, get_close_matches  # slow to load and rarely needed
-
     choices = list(known)
     suggestions: list[str] = []
     for word in words:

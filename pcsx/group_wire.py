@@ -5,8 +5,6 @@ payload is opaque, so the length is instead followed by a type byte that cannot 
 fixed-width fields, and the raw payload.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Mapping
 from typing import Final

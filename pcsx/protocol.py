@@ -13,10 +13,9 @@ The type of the response is in brackets after `Request`. Only mypy imports it.
 # Ruff does not see that the names in those brackets are types.
 # ruff: noqa: F401
 
-from __future__ import annotations
-
 import json
 import struct
+from annotationlib import type_repr
 from collections.abc import Callable, Mapping
 from dataclasses import asdict, fields
 from functools import cache
@@ -25,39 +24,28 @@ from typing import TYPE_CHECKING, Any, ClassVar, Final, Generic, cast, dataclass
 from pcsx.common.lean import dataclass
 from pcsx.errors import Failed, FailureCause
 from pcsx.text.json_input import is_text
-
-if TYPE_CHECKING:
-    from typing_extensions import TypeVar
-
-    from pcsx.common.fencing_hardware import FencingHardware
-    from pcsx.common.history_model import DiaryReply, HistoryPage
-    from pcsx.common.job_runs import StoredJobRecord
-    from pcsx.common.readiness_model import StartReport
-    from pcsx.common.status_model import CopySearchReply, IdleReply, StateReply, StatusReply
-    from pcsx.replies import (
-        AgentReply,
-        ChangesReply,
-        CibReply,
-        CipherReply,
-        ClientProcess,
-        FenceHistoryReply,
-        FileAccessReply,
-        LockSummary,
-        NodeDescription,
-        ProbeReply,
-        QuorumReply,
-        SetupReply,
-        ToolReply,
-        TransportStats,
-        WatchdogTestReply,
-    )
-
-    ReplyT = TypeVar("ReplyT", default=Any)
-    """The response to a request. A plain `Request` is one of any kind."""
-else:
-    from typing import TypeVar
-
-    ReplyT = TypeVar("ReplyT")
+lazy from pcsx.common.fencing_hardware import FencingHardware
+lazy from pcsx.common.history_model import DiaryReply, HistoryPage
+lazy from pcsx.common.job_runs import StoredJobRecord
+lazy from pcsx.common.readiness_model import StartReport
+lazy from pcsx.common.status_model import CopySearchReply, IdleReply, StateReply, StatusReply
+lazy from pcsx.replies import (
+    AgentReply,
+    ChangesReply,
+    CibReply,
+    CipherReply,
+    ClientProcess,
+    FenceHistoryReply,
+    FileAccessReply,
+    LockSummary,
+    NodeDescription,
+    ProbeReply,
+    QuorumReply,
+    SetupReply,
+    ToolReply,
+    TransportStats,
+    WatchdogTestReply,
+)
 
 MAX_MESSAGE: Final = 80 << 20
 HEADER: Final = struct.Struct(">I")
@@ -79,7 +67,7 @@ REQUESTS: Final[dict[str, type[Request]]] = {}
 
 @dataclass_transform(frozen_default=True)
 @dataclass(frozen=True)
-class Request(Generic[ReplyT]):
+class Request[ReplyT = Any]:
     """A client's request. Each subclass is a kind of request, and becomes a frozen dataclass."""
 
     do: ClassVar[str] = ""
@@ -874,7 +862,7 @@ def parse(message: Mapping[str, object]) -> Request:
     }
     for name, value in values.items():
         if not FITS[field_types[name]](value):
-            expected = "valid UTF-8" if isinstance(value, str) else field_types[name]
+            expected = "valid UTF-8" if isinstance(value, str) else type_repr(field_types[name])
             raise Failed(f"request {kind.do!r}: {name} is not {expected}: {value!r:.80}")
     try:
         return kind(**values)
@@ -883,9 +871,9 @@ def parse(message: Mapping[str, object]) -> Request:
 
 
 @cache
-def _field_types(kind: Any) -> dict[str, str]:
-    """Return the type of each field of a request, as written in the source."""
-    return {request_field.name: str(request_field.type) for request_field in fields(kind)}
+def _field_types(kind: Any) -> dict[str, object]:
+    """Return the type of each field of a request."""
+    return {request_field.name: request_field.type for request_field in fields(kind)}
 
 
 def _to_json_value(value: Any) -> Any:
@@ -922,15 +910,13 @@ def _is_setup_node(value: object) -> bool:
     )
 
 
-FITS: Final[Mapping[str, Callable[[object], bool]]] = {
-    "str": is_text,
-    "int": _is_number,
-    "bool": lambda value: isinstance(value, bool),
-    "tuple[str, ...]": _tuple_of(is_text),
-    "tuple[tuple[str, str], ...]": _tuple_of(_is_pair),
-    "tuple[int, int, int]": lambda value: (
-        _tuple_of(_is_number)(value) and len(cast(Any, value)) == 3
-    ),
-    "tuple[SetupNode, ...]": _tuple_of(_is_setup_node),
+FITS: Final[Mapping[object, Callable[[object], bool]]] = {
+    str: is_text,
+    int: _is_number,
+    bool: lambda value: isinstance(value, bool),
+    tuple[str, ...]: _tuple_of(is_text),
+    tuple[tuple[str, str], ...]: _tuple_of(_is_pair),
+    tuple[int, int, int]: lambda value: _tuple_of(_is_number)(value) and len(cast(Any, value)) == 3,
+    tuple[SetupNode, ...]: _tuple_of(_is_setup_node),
 }
 """Validators by field type. Clients are not trusted to send the right types."""

@@ -4,13 +4,10 @@ A client trusts its daemon, so it does not decode replies. The status, failover 
 history have their types in their own packages.
 """
 
-from __future__ import annotations
+from typing import Literal, NotRequired, TypedDict
 
-from typing import TYPE_CHECKING, Literal, NotRequired, TypedDict
-
-if TYPE_CHECKING:
-    from pcsx.common.status_model import FencingCase
-    from pcsx.errors import FindingJson
+lazy from pcsx.common.status_model import FencingCase
+lazy from pcsx.errors import FindingJson
 
 
 class ProgressMessage(TypedDict, total=False):

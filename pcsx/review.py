@@ -3,10 +3,8 @@
 It lists the rules of `change/` and those of the services, in their order.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from pcsx.change.facts import PendingChange
 from pcsx.change.policy import Strictness, can_refuse_outage, weigh
@@ -32,9 +30,8 @@ from pcsx.services.hetzner import rules as hetzner
 from pcsx.services.nfs import rules as exports
 from pcsx.services.vm import rules as guests
 from pcsx.services.volume import change_rules as volumes
-
-if TYPE_CHECKING:
-    from pcsx.change.impact.guard import GuardResult
+lazy from pcsx.change.impact.guard import GuardResult, check_edit
+lazy from pcsx.change.rules.advice import check_agents
 
 
 class ChangeRule(NamedTuple):
@@ -145,8 +142,6 @@ def review_change(change: PendingChange) -> Review:
         if review.is_refused:
             return review
     if change.facts.is_live and change.is_guarded and may_affect_services(change.base, new):
-        from pcsx.change.impact.guard import check_edit  # the scheduler is slow to load
-
         review.add_impact(check_edit(change))
     return review
 
@@ -159,8 +154,6 @@ def review_again(review: Review, present: Cib) -> Review:
 
 def verify_configuration(change: PendingChange) -> list[Finding]:
     """Return the findings on *change*, and then the faults that the configuration already has."""
-    from pcsx.change.rules.advice import check_agents
-
     review = review_change(change)
     new = review.change.new
     reported = {(f.code, f.subject) for f in review.findings}

@@ -4,8 +4,6 @@ Scripts call the tools often, so this module imports as little as possible befor
 fast path through the daemon.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Sequence
@@ -14,6 +12,8 @@ from pcsx.errors import PcsxError
 from pcsx.shell.sources import shadows
 from pcsx.tools.local import launcher
 from pcsx.tools.table import QUICK, TOOLS
+lazy from pcsx.cli import run
+lazy from pcsx.shell.compat.host import LocalHost
 
 
 def main(name: str, words: Sequence[str]) -> int:
@@ -26,7 +26,6 @@ def main(name: str, words: Sequence[str]) -> int:
             and (status := launcher.main(name, words)) is not None
         ):
             return status
-        from pcsx.shell.compat.host import LocalHost
 
         result = LocalHost(_shell).run(name, words)
         sys.stdout.write(result.stdout)
@@ -46,8 +45,6 @@ def _is_live() -> bool:
 
 
 def _shell(words: list[str]) -> int:
-    from pcsx.cli import run
-
     return run(words)
 
 

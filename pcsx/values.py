@@ -5,8 +5,6 @@ is an `int`, a duration is in milliseconds, and a role is a `RoleName`. The `par
 strict and meant for new input; those for stored values are as lenient as Pacemaker.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Shared fixtures, which keep tests independent of machine load and of how they were started."""
 
-from __future__ import annotations
-
 import gc
 import os
 import signal

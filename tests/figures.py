@@ -1,14 +1,12 @@
 """The figures that tests with real nodes see, which are printed in one table at the end."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator
 from typing import Any, Final
 
 import pytest
 from tabulate import tabulate
 
-Figure = Callable[[str, str, float | str], None]
+type Figure = Callable[[str, str, float | str], None]
 """Notes a figure: of which situation, of what, and how much. A number means seconds."""
 _NOTED: Final[list[tuple[str, str, str]]] = []
 

@@ -3,8 +3,6 @@
 `PCSX_TEST_DATA` names the folder. A test that needs a missing part is skipped with that reason.
 """
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 from typing import Final

@@ -1,7 +1,5 @@
 """Ports for the servers that tests start on this machine's loopback addresses."""
 
-from __future__ import annotations
-
 import socket
 
 _PORTS = range(20_000, 32_768)

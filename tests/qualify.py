@@ -8,8 +8,6 @@ Two steps run at a time. The first steps in the list need processor time, and th
 wait for machines, so one *lane* takes steps from each end.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

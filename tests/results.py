@@ -3,8 +3,6 @@
 `tests.twice` appends to it as each test ends, so the record outlives an interruption.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Steps of a program, for tests of how its work grows: they are the same on every machine."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable
 

@@ -4,8 +4,6 @@ ruff rejects the other mechanical kinds: a tuple or string as the condition, `or
 is compared with itself, and a comparison without `assert`.
 """
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Collection, Iterator

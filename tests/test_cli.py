@@ -1,7 +1,5 @@
 """The program as a whole: messages, exit statuses, one JSON object, never a traceback."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Errors as JSON: the cause of a failure, between this release and earlier ones."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

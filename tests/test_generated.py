@@ -1,7 +1,5 @@
 """completions/ and man/ are what the command tree generates; every command helps and shows how."""
 
-from __future__ import annotations
-
 import os
 import pty
 import re
@@ -12,6 +10,7 @@ import subprocess
 import time
 from pathlib import Path
 from typing import Final
+lazy import sys
 
 import click
 import pytest
@@ -197,7 +196,6 @@ def test_ids_are_printed_by_kind_and_nothing_is_loaded_for_it(tmp_path: Path) ->
         "import sys; from pcsx.shell.completion.ids import main; main(sys.argv[1:]); "
         "print([name for name in ('click', 'lxml', 'asyncio') if name in sys.modules])"
     )
-    import sys
 
     words = ["-f", str(path), "primitive", "node"]
     ran = subprocess.run([sys.executable, "-c", program, *words], capture_output=True, text=True)

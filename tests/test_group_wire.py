@@ -1,7 +1,5 @@
 """The wire format of process group messages on the local socket."""
 
-from __future__ import annotations
-
 import contextlib
 from itertools import product
 from typing import Any

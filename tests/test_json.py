@@ -1,7 +1,5 @@
 """With `--json`, every command prints one JSON object with its status, also when it fails."""
 
-from __future__ import annotations
-
 import io
 import json
 import sys

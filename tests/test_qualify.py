@@ -1,7 +1,5 @@
 """`make qualify` goes on after a failure, resumes, says what was repeated, and leaves nothing."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """Structural rules: which packages may import which, and which must be free of I/O."""
 
-from __future__ import annotations
-
 import ast
 import re
 import subprocess

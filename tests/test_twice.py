@@ -1,7 +1,5 @@
 """The second try of the gate forgives a time-out and nothing else."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

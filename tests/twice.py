@@ -8,8 +8,6 @@ If `PCSX_TEST_RECORD` names a record (`results.py`), each result is added to it,
 tests have all passed there are left out. The tests of one file may depend on each other.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

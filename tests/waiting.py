@@ -1,7 +1,5 @@
 """Waits with a limit. `TimedOut` is the one failure that gets a second try."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 

@@ -10,8 +10,6 @@ The file has three parts:
    parts; the offset of the runtime; and `pcsx-bin`.
 """
 
-from __future__ import annotations
-
 import gzip
 import hashlib
 import io

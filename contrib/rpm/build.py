@@ -4,8 +4,6 @@ pcsx and the libraries in bundled.txt are installed in /usr/lib/pcsx, a virtual 
 takes cryptography and lxml from the system. Nothing is compiled, so any Linux can build them all.
 """
 
-from __future__ import annotations
-
 import argparse
 import gzip
 import re

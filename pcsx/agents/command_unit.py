@@ -1,7 +1,5 @@
 """The parameters of an `ocf:pcsx:app` resource, and the systemd unit that runs its command."""
 
-from __future__ import annotations
-
 import re
 import shlex
 import zlib

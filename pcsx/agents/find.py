@@ -4,8 +4,6 @@ This module only reads directories and files, and runs nothing. To ask an agent 
 run `invoke.metadata_invocation`.
 """
 
-from __future__ import annotations
-
 import os
 import stat
 from collections.abc import Iterator, Mapping
@@ -242,6 +240,6 @@ def _executables(directory: Path) -> list[str]:
 def _if_executable(path: Path) -> Path | None:
     try:
         info = os.stat(path)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
     return path if stat.S_ISREG(info.st_mode) and info.st_mode & 0o111 else None

@@ -5,8 +5,6 @@ missing program is noticed only later. Variables are set under both their new an
 because existing agents read the old ones.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Mapping
 from dataclasses import field

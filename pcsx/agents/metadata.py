@@ -5,8 +5,6 @@ missing values get defaults, and unknown parts are ignored. Only a text that is 
 describe an agent, is refused.
 """
 
-from __future__ import annotations
-
 from typing import Final, TypedDict
 
 from lxml import etree

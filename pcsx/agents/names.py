@@ -3,8 +3,6 @@
 This module only parses names; `find.py` knows which agents are installed.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

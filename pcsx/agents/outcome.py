@@ -1,18 +1,15 @@
 """Turn the exit of an agent's process into the outcome of the operation."""
 
-from __future__ import annotations
-
 import errno
 import os
 import re
 import signal
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pcsx.agents.types import Exit, OperationStatus, Outcome
-
-if TYPE_CHECKING:
-    from pcsx.replies import AgentReply
+lazy from pcsx.replies import AgentReply
+lazy from pcsx.text.redact import redacted
 
 OK: Final = 0
 GENERIC: Final = 1
@@ -176,8 +173,6 @@ def last_words(exit: Exit) -> str:
 
 def _printable(line: bytes) -> str:
     """Return *line* for a reason, which everybody who may read the status can see."""
-    from pcsx.text.redact import redacted
-
     # The agent may quote a secret from a file of its own, which the daemon does not know.
     text = redacted(line.decode("utf-8", "replace").strip()[: 8 * REASON_MAX])
     return "".join(char if char.isprintable() else "?" for char in text)[:REASON_MAX]

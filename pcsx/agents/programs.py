@@ -1,7 +1,5 @@
 """The file of each agent `ocf:pcsx:TYPE`, by type: a name in `bundled/`, or an absolute path."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.agents.bundled import INTERNAL_AGENTS, TEST_AGENTS

@@ -1,7 +1,5 @@
 """Data types for one call of an agent: what to run, how it exited, and the result."""
 
-from __future__ import annotations
-
 from enum import IntEnum
 
 from pcsx.common.lean import dataclass

@@ -3,8 +3,6 @@
 A file may define a thousand services, so no lookup may search the whole configuration.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 

@@ -4,8 +4,6 @@ A setting with an empty value is left out. Times are in seconds. Inner elements 
 they are merged into a configuration.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 

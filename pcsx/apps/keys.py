@@ -1,7 +1,5 @@
 """The keys of a specification, and the conversion of a user's values to their types."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import field, fields
@@ -40,7 +38,7 @@ PlainValue = str | int | list[str] | dict[str, str]
 """A value as JSON and TOML have it."""
 Values = Mapping[str, Value]
 """Values by key, as a file has them."""
-Texts = Mapping[str, str]
+type Texts = Mapping[str, str]
 """Values by key, as a command line has them."""
 
 SAFE_CHARACTERS: Final = r"\w./:,@%+\-"

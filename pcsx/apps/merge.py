@@ -8,12 +8,10 @@ Operations, failure limits and the options of health checks are *tuning*. The re
 defaults, so the administrator's always stay.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from enum import Enum
-from typing import Final, TypeVar
+from typing import Final
 
 from pcsx.apps.configured import ResourceIndex, agent_of, read_pairs, walk_resources, write_pair
 from pcsx.apps.elements import META, PARAMS, REFERENCE
@@ -27,7 +25,6 @@ from pcsx.values import parse_duration_ms, parse_role
 
 _TUNABLE_META: Final = ("failure-timeout", "migration-threshold", "resource-stickiness")
 _AGENT_ATTRIBUTES: Final = ("class", "provider", "type", "template")
-_Setting = TypeVar("_Setting")
 
 
 class ManualChanges(Enum):
@@ -73,7 +70,7 @@ class ThreeWayMerge:
         self.obsolete = [id for id in self._base if id not in wanted and self._configured.has(id)]
         self.has_altered |= bool(self.obsolete)
 
-    def _choose(self, subject: str, base: _Setting, new: _Setting, live: _Setting) -> _Setting:
+    def _choose[Setting](self, subject: str, base: Setting, new: Setting, live: Setting) -> Setting:
         if live in (base, new) or self._overwrites:
             return new
         (self.kept if new == base else self.conflicts).append(subject)

@@ -1,7 +1,5 @@
 """Merge a file's values with those that `pcsx app set` has changed since, three ways."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from pcsx.apps.keys import Table, Value, Values, text_of

@@ -5,8 +5,6 @@ secret, and lets only those write it who may change all that the resource runs
 (`cib/security/controls.py`). So nobody can plant a command for another's rollback.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping, Sequence

@@ -4,8 +4,6 @@ A shape places existing services with constraints. Their ids begin with the id o
 deleting them undoes the shape. It has no resource of its own, and therefore no revisions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from itertools import combinations, cycle

@@ -6,8 +6,6 @@ password. A `resolved_key` is stored with the revision, like the detected values
 the others in the resources.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from functools import cache

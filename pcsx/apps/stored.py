@@ -1,7 +1,5 @@
 """An existing service: its revisions, and the values that were changed by hand since the last."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 

@@ -1,7 +1,5 @@
 """Read and write the TOML file that defines services, with a table `[RECIPE.ID]` for each."""
 
-from __future__ import annotations
-
 import json
 import re
 import tomllib

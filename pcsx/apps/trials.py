@@ -10,8 +10,6 @@ Some programs crash only under load. So a revision that has passed stays on *pro
 if a rollback cannot harm its data. Only a crash loop counts then.
 """
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Callable, Collection, Iterator
 from contextlib import suppress

@@ -4,7 +4,7 @@ from collections.abc import Callable, Mapping, Sequence
 from enum import Enum, auto
 from typing import Final, NamedTuple
 
-AgentKey = tuple[str, str, str]
+type AgentKey = tuple[str, str, str]
 """An agent's standard, provider and type."""
 
 UNAVAILABLE: Final = 75

@@ -1,7 +1,5 @@
 """The list of all services, and the tables that follow from their descriptions."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from importlib import import_module

@@ -1,23 +1,18 @@
 """The inputs of a review: the change, how it was requested, and what agents and nodes report."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping, Sequence, Set
 from datetime import datetime
-from typing import TYPE_CHECKING, NamedTuple, Protocol, TypeVar
+from typing import NamedTuple, Protocol
 
 from pcsx.change.intent import Intent, Origin
 from pcsx.cib.document import Cib
 from pcsx.errors import Finding, PcsxError
-
-if TYPE_CHECKING:
-    from pcsx.agents.metadata import AgentDescription
-    from pcsx.agents.names import AgentName
-    from pcsx.common.status_model import StatusReply
-    from pcsx.pe.model import Primitive, WorkingSet
-    from pcsx.readiness.machine.facts import MachineFacts
-
-T = TypeVar("T")
+lazy from pcsx.agents.metadata import AgentDescription
+lazy from pcsx.agents.names import AgentName
+lazy from pcsx.common.status_model import StatusReply
+lazy from pcsx.pe.model import Primitive, WorkingSet
+lazy from pcsx.pe.read.working_set import working_set
+lazy from pcsx.readiness.machine.facts import MachineFacts
 
 
 class Precheck(NamedTuple):
@@ -73,7 +68,7 @@ class ReviewFacts(Protocol):
     def names_written_by_agents(self, cib: Cib) -> Collection[str]:
         """Return the attributes and properties that agents wrote, according to the history."""
 
-    def ask_nodes(
+    def ask_nodes[T](
         self, nodes: Sequence[str], question: Callable[[MachineFacts], T]
     ) -> Mapping[str, T | PcsxError]:
         """Return each node's answer to *question*, or the reason why it has none."""
@@ -124,8 +119,6 @@ class PendingChange(NamedTuple):
 
     def read_state(self) -> WorkingSet:
         """Return the state of the cluster before the change, as the scheduler reads it."""
-        from pcsx.pe.read.working_set import working_set  # slow to load
-
         return working_set(self.base, self.facts.wall)
 
 

@@ -1,7 +1,5 @@
 """What a command means to do. Rules and common options read this, and never a command's name."""
 
-from __future__ import annotations
-
 from enum import Enum, Flag, auto
 
 

@@ -1,17 +1,18 @@
 """Decide whether a finding refuses a change, is only a warning, or is not reported."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from enum import Enum, auto
 from functools import lru_cache
 from typing import Final
+lazy from difflib import get_close_matches
 
 from pcsx.change.facts import PendingChange
 from pcsx.change.intent import Intent, Origin
 from pcsx.cib.document import Cib
 from pcsx.cib.validation.configuration import check
 from pcsx.errors import Finding, Severity, added_findings
+lazy from pcsx.agents.names import parse_agent
+lazy from pcsx.cib.edit.read import agents_everywhere, kind_of
 
 
 class Strictness(Enum):
@@ -112,10 +113,6 @@ def can_refuse_outage(change: PendingChange, *, risks_data: bool = False) -> boo
 def _is_accepted_by_crmsh(error: Finding, change: PendingChange) -> bool:
     if error.code != "agent-unknown":
         return error.code in _ACCEPTED_BY_CRMSH
-    from difflib import get_close_matches  # slow to load and rarely needed
-
-    from pcsx.agents.names import parse_agent
-    from pcsx.cib.edit.read import agents_everywhere, kind_of
 
     name = parse_agent(dict(agents_everywhere(change.new)).get(error.subject, ""))
     # The cluster would stop an existing resource, and could not start it with the new agent.

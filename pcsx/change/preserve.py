@@ -3,8 +3,6 @@
 Each step returns the new configuration, and adds to *notes* what it has kept.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from copy import deepcopy
 from typing import Final
@@ -24,6 +22,8 @@ from pcsx.cib.security.secrets import starred_names, with_secrets
 from pcsx.errors import Finding, NotAuthorised
 from pcsx.text.redact import HIDDEN
 from pcsx.values import parse_bool
+lazy from pcsx.change.rules.options import check_changed_properties
+lazy from pcsx.cib.changes import kept_records, running_state
 
 _META_PAIRS: Final = "configuration/resources//meta_attributes/nvpair"
 
@@ -80,8 +80,6 @@ def _keep_secrets(change: PendingChange, notes: list[Finding]) -> Cib:
 
 def keep_running_state(change: PendingChange, notes: list[Finding]) -> Cib:
     """Keep the records of agents and procedures, which a saved configuration would turn back."""
-    from pcsx.change.rules.options import check_changed_properties
-    from pcsx.cib.changes import kept_records, running_state
 
     def agent_names() -> Collection[str]:
         try:

@@ -1,7 +1,5 @@
 """Entry point for the agent `ocf:pcsx:checker`: `run STATE-FILE`, or `try` for one attempt."""
 
-from __future__ import annotations
-
 import os
 import sys
 from pathlib import Path

@@ -5,8 +5,6 @@ starts a process. `http.client` is used only if the body matters, because it tri
 attempt.
 """
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import errno
@@ -21,17 +19,16 @@ import struct
 import subprocess
 import time
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Final, cast
+from typing import Final, cast
 from urllib.parse import quote, unquote, unquote_to_bytes, urlsplit
+lazy import ssl
+lazy from http.client import HTTPException, HTTPResponse, IncompleteRead
 
 from pcsx.checker.lookup import Address, Resolver
 from pcsx.checker.udp_sockets import has_udp_listener
 from pcsx.cib.resources.health_checks import Check
 from pcsx.text.redact import redacted, secrets_in, without_values
 from pcsx.values import parse_bool
-
-if TYPE_CHECKING:
-    import ssl
 
 RESPONSE_MAX: Final = 1 << 20
 """Maximum size of a response that is searched for a text, in bytes."""
@@ -52,7 +49,7 @@ _RUNNING: Final = 0x40
 running_commands: Final[set[int]] = set()
 """The process groups of the commands that are currently running."""
 
-_Attempt = Callable[[float], str]
+type _Attempt = Callable[[float], str]
 """Takes its deadline, as a `time.monotonic` value."""
 
 
@@ -229,8 +226,6 @@ def _http(check: Check) -> _Attempt:
 
 
 def _tls_context(check: Check) -> ssl.SSLContext:
-    import ssl
-
     if parse_bool(check.option("verify")):
         return ssl.create_default_context()
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
@@ -280,15 +275,13 @@ class _ReplaySocket:
 
 
 def _body(response: bytes) -> bytes:
-    from http.client import HTTPException, HTTPResponse, IncompleteRead
-
     parser = HTTPResponse(cast(socket.socket, _ReplaySocket(response)))
     try:
         parser.begin()
         return parser.read(RESPONSE_MAX)
     except IncompleteRead as error:
         return error.partial
-    except (HTTPException, ValueError):
+    except HTTPException, ValueError:
         return b""
 
 

@@ -1,13 +1,11 @@
 """Name lookups with a deadline. `getaddrinfo` has no timeout, so it runs in a separate thread."""
 
-from __future__ import annotations
-
 import socket
 import threading
 import time
 from typing import Any
 
-Address = tuple[int, tuple[Any, ...]]
+type Address = tuple[int, tuple[Any, ...]]
 """An address family and a socket address."""
 
 

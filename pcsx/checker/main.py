@@ -5,8 +5,6 @@ failure of that resource, if recovering it can help. The process exits with its 
 daemon finds the checker stopped, and starts it.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import signal
@@ -50,6 +48,7 @@ from pcsx.protocol import Cleanup, FailResource, GetCib, GetStatus, NextChange, 
 from pcsx.system.files import write_atomically
 from pcsx.system.polling import wait_until
 from pcsx.system.unhealthy_ports import explain_unhealthy_port
+lazy from pcsx.pe.health.check_recovery import can_recovery_help, exhausted_nodes, should_move_now
 
 ALIVE_S: Final = 5.0
 """Maximum interval between updates of the liveness file that the agent monitors, in seconds."""
@@ -258,12 +257,6 @@ class Checker:
 
     def _report_failure(self, task: CheckTask, cib: Cib, work: WorkingSet) -> None:
         """Report the failure of a service, once for all of its checks, if recovery can help."""
-        from pcsx.pe.health.check_recovery import (
-            can_recovery_help,
-            exhausted_nodes,
-            should_move_now,
-        )
-
         service = task.service
         thread = self._threads.get(task)
         node = work.node_of(self._node)

@@ -5,8 +5,6 @@ port in use. A worker is killed only if it listens on the address of the health 
 parent exited while the checked resource was being stopped.
 """
 
-from __future__ import annotations
-
 import contextlib
 import ipaddress
 import json
@@ -61,7 +59,7 @@ class StopWatcher:
         try:
             with self._record.open("rb") as file:
                 return os.fstat(file.fileno()).st_mtime_ns, bool(json.load(file)["busy"])
-        except (OSError, ValueError, KeyError):
+        except OSError, ValueError, KeyError:
             return 0, False
 
 

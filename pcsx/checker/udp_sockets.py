@@ -7,8 +7,6 @@ A container's published port is the exception. The engine holds that socket whet
 listens in the container, so only the container's answer to a datagram shows a closed port.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import struct

@@ -3,8 +3,6 @@
 The result is `HOLDS` (healthy), `FAILS`, or `UNSURE` while it is between the two.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.cib.resources.health_checks import FAILS, HOLDS, UNSURE, Check

@@ -5,12 +5,10 @@ objects (`pcsx.cib.objects`) or bytes. An edit copies the tree and changes the c
 replicates CIBs, `objects/` interprets them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator, Mapping
 from copy import deepcopy
 from functools import wraps
-from typing import Any, Final, NamedTuple, TypeVar, cast
+from typing import Any, Final, NamedTuple, cast
 
 from lxml import etree
 
@@ -60,12 +58,12 @@ class Version:
         return f"{self.admin_epoch}.{self.epoch}.{self.num_updates}"
 
 
-Place = tuple[str, str, str]
+type Place = tuple[str, str, str]
 """Identifies a child of a section: the section's tag, the child's tag and its id."""
 
 
 Attributes = etree._Attrib
-Rewrite = Callable[[etree._Element], None]
+type Rewrite = Callable[[etree._Element], None]
 """A function that modifies a private copy of an element in place."""
 
 
@@ -358,21 +356,18 @@ class Cib:
         return f"Cib({self.version}, {self.digest[:8]})"
 
 
-_T = TypeVar("_T")
-
-
-def by_sections(*names: str) -> Callable[[Callable[[Cib], _T]], Callable[[Cib], _T]]:
+def by_sections[T](*names: str) -> Callable[[Callable[[Cib], T]], Callable[[Cib], T]]:
     """Return a decorator for functions of a CIB that read only the sections *names*.
 
     It caches the last two results: few changes affect these sections, and the two CIBs of a change
     are often both evaluated.
     """
 
-    def decorator(read: Callable[[Cib], _T]) -> Callable[[Cib], _T]:
-        cache: list[tuple[tuple[bytes | None, ...], _T]] = []
+    def decorator(read: Callable[[Cib], T]) -> Callable[[Cib], T]:
+        cache: list[tuple[tuple[bytes | None, ...], T]] = []
 
         @wraps(read)
-        def cached_read(cib: Cib) -> _T:
+        def cached_read(cib: Cib) -> T:
             sections = cib.sections
             if not sections:
                 return read(cib)

@@ -5,8 +5,6 @@ and children, modified in place. `unseal` copies the configuration out of a CIB,
 a new CIB from it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import field
 from typing import Any
@@ -71,7 +69,7 @@ class Element:
             self.tag == other.tag
             and self.attributes == other.attributes
             and len(self.children) == len(other.children)
-            and all(map(Element.same, self.children, other.children))
+            and all(map(Element.same, self.children, other.children, strict=True))
         )
 
 

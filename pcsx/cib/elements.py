@@ -4,8 +4,6 @@ Add new elements here. This module has no imports of its own, because shell comp
 must start quickly.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 

@@ -5,14 +5,13 @@ is a set of name-value pairs. As in Pacemaker, invalid values fall back to their
 `pcsx.cib.validation.configuration` reports them.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import field
 from datetime import UTC, datetime, timedelta, timezone, tzinfo
 from functools import lru_cache
-from typing import Final, Protocol, TypeVar
+from typing import Final, Protocol
+lazy from calendar import monthrange
 
 from pcsx.cib.objects.base import XmlObject
 from pcsx.cib.objects.nvpairs import NvBlock, NvPair
@@ -29,13 +28,11 @@ from pcsx.cib.objects.rules import (
 from pcsx.common.lean import dataclass
 from pcsx.values import TIMER_MS_MAX, parse_bool, score_of, stored_duration_ms
 
-_T = TypeVar("_T", bound=XmlObject)
-
 
 class Finder(Protocol):
     """Finds an element of the CIB by its id. `objects.Document` implements it."""
 
-    def find(self, cls: type[_T], element_id: str) -> _T | None:
+    def find[T: XmlObject](self, cls: type[T], element_id: str) -> T | None:
         """Return the *cls* with this id, or None."""
         ...
 
@@ -155,7 +152,7 @@ def moment_of(
             return None
         moment = day + timedelta(hours=hours, minutes=minutes, seconds=seconds)
         return moment.replace(tzinfo=_zone_of(groups[16], zone))
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
 
 
@@ -187,7 +184,7 @@ def later_by(moment: datetime, duration: Duration) -> datetime:
         amount = unit * (integer_of(text) or 0)
         try:
             moment = plus(moment, amount)
-        except (ValueError, OverflowError):
+        except ValueError, OverflowError:
             return _LAST_DAY if amount > 0 else _FIRST_DAY
     return moment
 
@@ -200,7 +197,6 @@ def _plus_months(moment: datetime, months: int) -> datetime:
     if not months:
         return moment
     year, month = divmod(moment.year * 12 + moment.month - 1 + months, 12)
-    from calendar import monthrange  # few CIBs need it
 
     day = min(moment.day, monthrange(year, month + 1)[1])
     return moment.replace(year=year, month=month + 1, day=day)

@@ -5,8 +5,6 @@ An id is derived from the id of the parent, as in `vip-instance_attributes-ip`. 
 in missing ids, and the printer to omit the ids that the parser would generate.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

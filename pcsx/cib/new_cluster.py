@@ -1,7 +1,5 @@
 """The first CIB of a new cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

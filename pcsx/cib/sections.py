@@ -1,7 +1,5 @@
 """Sections of the CIB as XML text: export, import and replace."""
 
-from __future__ import annotations
-
 from copy import deepcopy
 
 from lxml import etree

@@ -3,8 +3,6 @@
 The agent `ocf:pcsx:deployment` writes them before the unit starts.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from typing import Final

@@ -4,8 +4,6 @@ Users see one of four answers: tested, checked, unverified or will-fail. Interna
 divided into three grades.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from datetime import UTC, datetime
 from enum import IntEnum

@@ -1,7 +1,5 @@
 """The message for a cluster on whose nodes Pacemaker is running too, for status and commands."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

@@ -4,8 +4,6 @@ Stored state and messages between nodes have BLAKE2 checksums, which a node must
 compute after FIPS mode was enabled. Nothing here protects a secret or authenticates a peer.
 """
 
-from __future__ import annotations
-
 import struct
 from math import isqrt
 from typing import Final, NamedTuple

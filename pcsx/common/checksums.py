@@ -3,20 +3,19 @@
 `hashlib` is imported lazily, because it loads OpenSSL, which slows down every command.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from contextlib import suppress
 from functools import cache
 from typing import Any, Literal
+lazy from hashlib import md5, sha256
 
-Blake2 = Literal["blake2s", "blake2b"]
+lazy from pcsx.common.blake2_fallback import compute_blake2
+
+type Blake2 = Literal["blake2s", "blake2b"]
 
 
 def md5_of(data: bytes) -> str:
     """Return the MD5 of *data* in hex digits, as Pacemaker's digests need it."""
-    from hashlib import md5
-
     return md5(data, usedforsecurity=False).hexdigest()
 
 
@@ -27,8 +26,6 @@ def blake2_of(variant: Blake2, pieces: Iterable[bytes], size: int) -> bytes:
     """
     constructor = _find_native(variant)
     if constructor is None:
-        from pcsx.common.blake2_fallback import compute_blake2
-
         return compute_blake2(variant, b"".join(pieces), size)
     state = constructor(digest_size=size, usedforsecurity=False)
     for piece in pieces:
@@ -56,8 +53,6 @@ def matches_checksum(pieces: Iterable[bytes], checksum: str) -> bool:
 
 
 def _sha256_of(pieces: Iterable[bytes]) -> str:
-    from hashlib import sha256
-
     state = sha256()
     for piece in pieces:
         state.update(piece)

@@ -1,7 +1,5 @@
 """Kinds of fence devices whose agents pcsx does not call directly."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

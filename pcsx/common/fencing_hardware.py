@@ -1,7 +1,5 @@
 """What a machine has for fencing, which watchdog the cluster asks for, and whether it works."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from enum import IntEnum, StrEnum
 from typing import Final, NamedTuple, TypedDict

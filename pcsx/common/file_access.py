@@ -1,7 +1,5 @@
 """What the daemon and its file service agree on, to admit a connection."""
 
-from __future__ import annotations
-
 import hmac
 from typing import Final
 

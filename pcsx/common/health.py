@@ -10,8 +10,6 @@ adapter reports in its place (a service's `adapter.py`).
 The bundled agents import this module at every action, so its own imports must stay cheap.
 """
 
-from __future__ import annotations
-
 import json
 import zlib
 from enum import StrEnum

@@ -3,8 +3,6 @@
 All of this JSON is released, so keys and words may be added, but not changed.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import Literal, Self, TypedDict
 

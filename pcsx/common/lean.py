@@ -8,8 +8,6 @@ Only mypy enforces `frozen`, because guarded objects take twice as long to creat
 `guard_frozen` to enforce it at run time too.
 """
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Callable
 from dataclasses import MISSING, Field, FrozenInstanceError

@@ -1,7 +1,5 @@
 """The environment for a program whose output pcsx parses."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 

@@ -9,8 +9,6 @@ top-level resource, and its *standbys* are the nodes that could take it over. Ti
 times.
 """
 
-from __future__ import annotations
-
 from typing import Literal, NamedTuple, NotRequired, TypedDict
 
 from pcsx.common.assessment import Answer, Assessment, Rating

@@ -1,7 +1,5 @@
 """Which releases can be in one cluster with this one, and the levels that the shell asks for."""
 
-from __future__ import annotations
-
 from typing import Final
 
 OLDEST_LEVEL: Final = 8

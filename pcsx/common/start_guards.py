@@ -5,8 +5,6 @@ a file in memory, the *permit*, which exists while the unit runs under the clust
 maintenance. A start without a permit is skipped. It does not fail, or so would a package's upgrade.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Final
 

@@ -314,7 +314,7 @@ class StatusCollective(ResourceSummary):
     """A resource that contains others."""
 
     kind: Literal["group", "clone", "promotable", "bundle"]
-    children: list["StatusPrimitive | StatusCollective"]
+    children: list[StatusPrimitive | StatusCollective]
 
 
 StatusResource = StatusPrimitive | StatusCollective

@@ -1,7 +1,5 @@
 """The result of letting a node's watchdog fire, and how it is stored as a node attribute."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from enum import StrEnum
 from typing import Final, NamedTuple
@@ -49,7 +47,7 @@ class WatchdogTest(NamedTuple):
             return cls(
                 WatchdogVerdict(verdict), at_s, int(took_ms), int(timeout_ms), "".join(driver)
             )
-        except (ValueError, OverflowError):
+        except ValueError, OverflowError:
             return None
 
     def describe(self) -> str:

@@ -9,8 +9,6 @@ connections. If it exits while the kernel holds locks, the machine must be reset
 at another node's request, or if it has neither programs to serve nor a daemon.
 """
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import gc

@@ -4,8 +4,6 @@ Message ids and layouts are those of Corosync's `ipc_cfg.h`. A *tracker* is a co
 asked to be consulted before a shutdown, which it can veto.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import struct
 from enum import IntEnum

@@ -5,8 +5,6 @@ may add others, which exist until the bridge exits. Message ids and layouts are 
 `ipc_cmap.h`.
 """
 
-from __future__ import annotations
-
 import struct
 from enum import IntEnum
 from typing import Final
@@ -61,7 +59,7 @@ _READ_ONLY_KEYS: Final = frozenset(
     ("totem.cluster_name", "totem.transport", "totem.version", "totem.rrp_mode")
 )
 
-Value = tuple[int, bytes]
+type Value = tuple[int, bytes]
 """A type and the bytes of the value; a string ends with a NUL."""
 
 

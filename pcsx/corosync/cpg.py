@@ -6,8 +6,6 @@ messages of Corosync's `ipc_cpg.h`. A *route* caches the receivers of one sender
 later ones are delivered without being decoded.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Callable, Iterable, Sequence
 from enum import IntEnum
@@ -114,7 +112,7 @@ class _Connection:
     iterators: dict[int, list[tuple[bytes, Member]]] | None = None
 
 
-_Route = tuple[int, bytes, int, int, tuple[int, ...]]
+type _Route = tuple[int, bytes, int, int, tuple[int, ...]]
 """A message's payload offset, group, node and pid, and the connections that receive it."""
 
 

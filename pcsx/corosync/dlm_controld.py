@@ -4,8 +4,6 @@ The bridge is the pcsx process that stands in for Corosync. The daemon puts this
 the agents' PATH (`tools/local/directory.py`), so the bridge starts only where it is needed.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -6,21 +6,17 @@ this program mostly waits. It requests fencing if none has begun after some time
 the lock manager died on a node that is still in the cluster.
 """
 
-from __future__ import annotations
-
 import sys
 import syslog
 import time
 from collections.abc import Iterable, Sequence
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pcsx.client import Client
 from pcsx.corosync import state_file
 from pcsx.errors import PcsxError
 from pcsx.protocol import Fence, FenceHistory, GetStatus
-
-if TYPE_CHECKING:
-    from pcsx.common.status_model import DaemonNode, FencingCase
+lazy from pcsx.common.status_model import DaemonNode, FencingCase
 
 LOST_S: Final = 10.0
 """How long pcsx has to start fencing a lost node, in seconds."""

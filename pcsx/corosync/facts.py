@@ -1,7 +1,5 @@
 """The nodes, membership and quorum state that the Corosync emulation reports to programs."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from pcsx.common.lean import dataclass

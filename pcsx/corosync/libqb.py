@@ -5,8 +5,6 @@ descriptors: that is `Loop`. Callback objects are kept until the process exits, 
 only their addresses. An exception in a callback would return 0 to libqb, so each one is caught.
 """
 
-from __future__ import annotations
-
 import contextlib
 import ctypes
 import errno

@@ -1,7 +1,5 @@
 """Check whether the kernel's lock manager is in use, for example by a GFS2 mount."""
 
-from __future__ import annotations
-
 import os
 from typing import Final
 

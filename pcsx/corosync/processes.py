@@ -10,8 +10,6 @@ at the same position in the message order. If a bridge was absent in between, it
 reported as lost and then as new, so that programs on all nodes see the same changes.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterable
 from enum import IntEnum
@@ -115,7 +113,7 @@ class KillNode:
     reason: str
 
 
-ProcessEffect = SendToBridges | MembersChanged | Delivered | Activated | KillNode
+type ProcessEffect = SendToBridges | MembersChanged | Delivered | Activated | KillNode
 
 
 class ProcessGroups:

@@ -4,8 +4,6 @@ Message ids and layouts are those of Corosync's `ipc_quorum.h` and `ipc_votequor
 is a connection that has subscribed to notifications.
 """
 
-from __future__ import annotations
-
 import struct
 from enum import IntEnum
 from typing import Final

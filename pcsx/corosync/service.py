@@ -3,8 +3,6 @@
 A service does no I/O. It returns effects, which `bridge.py` carries out.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
 
@@ -37,7 +35,7 @@ class CallDaemon:
     node: str = ""
 
 
-ServiceEffect = SendResponse | SendEvent | CallDaemon | ProcessEffect
+type ServiceEffect = SendResponse | SendEvent | CallDaemon | ProcessEffect
 
 
 class CorosyncService(ABC):

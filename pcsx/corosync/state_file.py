@@ -6,8 +6,6 @@ is known to be down once a fencing operation with a higher number has succeeded.
 increase, so no clocks are compared.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

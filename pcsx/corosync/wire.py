@@ -4,8 +4,6 @@ A request begins with its type and size (16 bytes), a response or event with typ
 (24 bytes). Offsets in the services' modules count from the start of the message.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterable
 from enum import IntEnum

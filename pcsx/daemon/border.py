@@ -4,8 +4,6 @@ Anywhere else, an unexpected exception terminates the daemon, because its state 
 updated. The code inside `reading_input` must therefore not change any state.
 """
 
-from __future__ import annotations
-
 import traceback
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -8,8 +8,6 @@ membership and messaging layer, and the *ledger* is the replicated state that th
 *boot* is one incarnation of a node in its cluster.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import field
 from datetime import datetime

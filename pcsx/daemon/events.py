@@ -5,8 +5,6 @@ number. The *heart* is the daemon's heartbeat process, and the *ledger* is the r
 the Raft log builds.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from pcsx.agents.types import Exit

@@ -12,8 +12,6 @@ A member offers its messages to the coordinator in `Data`, and the coordinator s
 members in `Ordered`. *more* means that another event is queued, so outgoing messages are batched.
 """
 
-from __future__ import annotations
-
 import struct
 from collections import defaultdict
 from collections.abc import Sequence
@@ -209,7 +207,7 @@ class GroupShortcut:
                 mark, key, ticket, length = _read_sent(data)
                 end = _NAME_AT + length
                 receivers = self._receivers[sender, mark, key, data[_GROUP_AT:end]]
-            except (struct.error, KeyError):
+            except struct.error, KeyError:
                 self._deliver_first(sender, data, sequence)
                 continue
 

@@ -15,8 +15,6 @@ is running as this node) or CLONED (its disk holds an outdated state). Despite t
 answered with `answer(reply, True)`, where True marks the last reply.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from datetime import UTC, datetime

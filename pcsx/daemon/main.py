@@ -8,8 +8,6 @@ an invalid command line; 70 or 71 after five crashes within five minutes (70 for
 after which nothing is restarted; 72 if an operation cannot be killed.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import gc
@@ -20,7 +18,6 @@ import sys
 from collections.abc import Callable
 from dataclasses import fields
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from pcsx import __version__
 from pcsx.agents.invoke import Host
@@ -37,11 +34,12 @@ from pcsx.system.fencing_hardware import TEST_WATCHDOG_VARIABLE, hardware_root
 from pcsx.system.own_address import require_possible_address
 from pcsx.system.watchdog import allow_reset
 from pcsx.text.saved_text import text_of
-
-if TYPE_CHECKING:
-    from pcsx.daemon.io.world import World
-    from pcsx.daemon.node import Brain
-    from pcsx.daemon.remote.node_side.remote_node import RemoteNode
+lazy from pcsx.daemon.io import containers, environment, started
+lazy from pcsx.daemon.io.world import World, log
+lazy from pcsx.daemon.node import Brain
+lazy from pcsx.daemon.remote.node_side.remote_node import RemoteNode
+lazy from pcsx.system import handover_file
+lazy from pcsx.tools.local.directory import place
 
 EXIT_SETTINGS = 2
 EXIT_USAGE = 64
@@ -288,8 +286,6 @@ def run_brain(
 
 def _run(world: World, node: Brain | RemoteNode, cluster: str) -> int:
     """Run *node* until it exits. *cluster* is the UUID of the cluster that it enters, or empty."""
-    from pcsx.daemon.io.world import log
-
     try:
         return asyncio.run(world.run(node, cluster))
     except OSError as error:
@@ -300,11 +296,6 @@ def _run(world: World, node: Brain | RemoteNode, cluster: str) -> int:
 
 def _build_host(settings: Settings) -> Host:
     """Prepare the agents' directories and tools; return what agents need to know of this node."""
-    from pcsx.daemon.io import containers, environment, started
-    from pcsx.daemon.io.world import log
-    from pcsx.system import handover_file
-    from pcsx.tools.local.directory import place
-
     agents_dir = os.path.join(settings.run_dir, "agents")
     os.makedirs(agents_dir, exist_ok=True)
 

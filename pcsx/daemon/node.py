@@ -6,8 +6,6 @@ handler for its class. Each effect is either handled internally, or returned to 
 setup requests while this node is waiting to join one.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from dataclasses import replace

@@ -4,8 +4,6 @@ Each stream, child process, disk task and worker job has a number, and its event
 component gets its numbers from `Owners.numbers`, which registers its callback as their owner.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from itertools import count
 from typing import Any, Final

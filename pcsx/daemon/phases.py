@@ -8,8 +8,6 @@ A node first leaves the ring, and completes any stop or archiving that was reque
 the names of these phases end with `_TO_EXIT`. `life_cycle.py` applies the table.
 """
 
-from __future__ import annotations
-
 from enum import Enum, auto
 from typing import Final
 

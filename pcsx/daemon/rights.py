@@ -6,8 +6,6 @@ needs write access to the whole configuration, or only to the status section if 
 changes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

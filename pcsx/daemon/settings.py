@@ -4,8 +4,6 @@ Settings on which all nodes must agree are in the replicated log or the CIB. The
 this daemon keeps its files, where it listens, and what the node is called.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import fields
 from typing import Any, Final

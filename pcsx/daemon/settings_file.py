@@ -1,7 +1,5 @@
 """Parses `pcsx.toml`, in which a simple value needs no quotes."""
 
-from __future__ import annotations
-
 import re
 import tomllib
 import unicodedata
@@ -50,6 +48,6 @@ def _add_quotes(line: str) -> str:
 def _is_toml(text: str) -> bool:
     try:
         tomllib.loads(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return False
     return True

@@ -6,8 +6,6 @@ node offers each event to its `Shortcut` first, and drops the shortcut at the fi
 the regular path. This is purely an optimisation: the node behaves the same without it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import cached_property
 

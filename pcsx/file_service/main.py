@@ -3,8 +3,6 @@
 The daemon accepts the connections on its TCP port, and passes them on. The service exits with it.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import threading

@@ -1,7 +1,5 @@
 """Read and write a file's POSIX access ACL, with names instead of this node's IDs."""
 
-from __future__ import annotations
-
 import errno
 import grp
 import os

@@ -1,7 +1,5 @@
 """Runs the file service's background work, which follows the state of the cluster."""
 
-from __future__ import annotations
-
 import sys
 import time
 from collections.abc import Callable
@@ -16,7 +14,7 @@ PAUSE_S: Final = 0.1
 PAUSE_FACTOR: Final = 4
 """After a step, pause for this multiple of the processor time that it took."""
 
-Step = Callable[[Client], float]
+type Step = Callable[[Client], float]
 
 
 def log(text: str) -> None:

@@ -5,15 +5,13 @@ needs the permission to run code, and is useless for any other connection. A Noi
 proves that both ends know the key.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import socket
 import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
-from typing import Final, Self, TypeVar
+from typing import Final, Self
 
 from pcsx.common.file_access import CHALLENGE_BYTES, GREETING
 from pcsx.errors import ErrorJson, Failed, PcsxError, from_json
@@ -36,8 +34,7 @@ _DATA: Final = b"d"
 _PROGRESS: Final = b"p"
 _ERROR: Final = b"e"
 
-_T = TypeVar("_T")
-KeyMaker = Callable[[bytes], bytes]
+type KeyMaker = Callable[[bytes], bytes]
 """Returns the key for a challenge."""
 
 
@@ -145,7 +142,7 @@ class Channel:
 
     # Receiving
 
-    def receive(self, kind: type[_T]) -> _T:
+    def receive[T](self, kind: type[T]) -> T:
         """Return the next message, which must be a *kind*."""
         payload = self._receive_frame(_MESSAGE)
         try:
@@ -195,11 +192,11 @@ class Channel:
         return ConnectionLost(f"the connection to {self.peer} was lost ({reason})")
 
 
-Handler = Callable[[Channel], None]
+type Handler = Callable[[Channel], None]
 """Reads the arguments of one kind of request, and answers it."""
 
 
-def build_handler(kind: type[_T], serve: Callable[[Channel, _T], None]) -> Handler:
+def build_handler[T](kind: type[T], serve: Callable[[Channel, T], None]) -> Handler:
     return lambda channel: serve(channel, channel.receive(kind))
 
 

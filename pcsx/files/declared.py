@@ -4,8 +4,6 @@ A revision declares that they exist. So one that is deleted comes back, and its 
 follows the service.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from contextlib import suppress

@@ -3,8 +3,6 @@
 They must tell a deployed file from an edit by hand, and a broken release from a broken edit.
 """
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from pathlib import Path

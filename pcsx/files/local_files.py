@@ -5,8 +5,6 @@ at a time, and follows only the symbolic links that nobody but root can have put
 quotes the content of a file.
 """
 
-from __future__ import annotations
-
 import errno
 import grp
 import os

@@ -4,8 +4,6 @@ The stream has no owners or times, and only four modes. So the same files give t
 whichever machine they were built or checked out.
 """
 
-from __future__ import annotations
-
 import lzma
 import os
 import stat

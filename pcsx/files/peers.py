@@ -1,7 +1,5 @@
 """Find the file services of the cluster's nodes, and send them a request."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Mapping
 from typing import Final

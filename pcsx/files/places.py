@@ -1,7 +1,5 @@
 """Where a node keeps its stored files, and the key that encrypts them."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 from typing import Final, NamedTuple

@@ -4,8 +4,6 @@ Small objects, which include all secrets and configuration files, are encrypted 
 never leaves the node. Several processes can use the store at once.
 """
 
-from __future__ import annotations
-
 import fcntl
 import hashlib
 import io
@@ -105,7 +103,7 @@ class FileStore:
         try:
             nonce = stored[:_NONCE_BYTES]
             return self._cipher.decrypt(nonce, stored[_NONCE_BYTES:], digest.encode())
-        except (InvalidTag, ValueError):
+        except InvalidTag, ValueError:
             raise self._discard(path) from None
 
     def open(self, digest: str) -> BinaryIO:

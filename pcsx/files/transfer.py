@@ -1,7 +1,5 @@
 """Copy objects between stores. Both ends of each request are here, and a transfer resumes."""
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Callable, Iterable, Iterator
@@ -18,7 +16,7 @@ _ATTEMPTS: Final = 3
 _RETRY_S: Final = 1.0
 _PROGRESS_S: Final = 2.0
 
-Progress = Callable[[str], None]
+type Progress = Callable[[str], None]
 
 
 def ignore_progress(_text: str) -> None:

@@ -1,7 +1,5 @@
 """Unpack a release (`packing.py`), which cannot write outside its directory."""
 
-from __future__ import annotations
-
 import os
 import tarfile
 from pathlib import Path, PurePosixPath

@@ -4,8 +4,6 @@ The program that records an operation and the one that compares it later must di
 so both use this module. The callers decide which parameters belong to an operation.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Final
 

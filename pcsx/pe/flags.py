@@ -7,8 +7,6 @@ the properties of one action propagate to the other. An action is *required* if 
 The flags are plain integers, not `enum.Flag`, because a large cluster tests them millions of times.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 # --- Flags of actions (Action.flags) --------------------------------------------------------------

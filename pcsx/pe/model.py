@@ -11,32 +11,27 @@ These packages fill it:
 - `actions/`: the actions and the ordering links between them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import field
 from enum import IntEnum, StrEnum
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
+lazy from datetime import datetime
 
 from pcsx.cib.properties.cluster_options import DEFAULTS, ClusterOptions
 from pcsx.cib.state.status import LOST
 from pcsx.common.lean import dataclass
 from pcsx.values import INFINITY
+lazy from pcsx.cib.objects.document import Document
+lazy from pcsx.cib.objects.resources import (
+    GroupDefinition,
+    Operation,
+    PrimitiveDefinition,
+    ResourceDefinition,
+)
+lazy from pcsx.cib.objects.status import HistoryOperation, ResourceOperations
+lazy from pcsx.pe.reasons import Note
 
-if TYPE_CHECKING:
-    from datetime import datetime
-
-    from pcsx.cib.objects.document import Document
-    from pcsx.cib.objects.resources import (
-        GroupDefinition,
-        Operation,
-        PrimitiveDefinition,
-        ResourceDefinition,
-    )
-    from pcsx.cib.objects.status import HistoryOperation, ResourceOperations
-    from pcsx.pe.reasons import Note
-
-ScoreTable = dict["Node", int]
+type ScoreTable = dict["Node", int]
 """Scores by node. A missing node has no entry, which is not the same as 0."""
 
 

@@ -5,8 +5,6 @@ A `Note` is a plain tuple, which is cheap to append. A `Transition` holds the sa
 it.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import Final
 

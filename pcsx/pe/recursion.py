@@ -3,8 +3,6 @@
 A chain can be as long as the cluster has resources, which can exceed Python's default limit.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager

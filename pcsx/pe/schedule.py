@@ -4,8 +4,6 @@ The stages read the constraints, compute scores, assign each resource to a node,
 that get it there, order them, and build the graph.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from dataclasses import replace
 from datetime import datetime

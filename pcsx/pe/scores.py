@@ -4,8 +4,6 @@ A score table maps nodes to a resource's scores. A missing entry is not the same
 only computes; `constraints/` and `assign/` decide which preferences are combined.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from functools import lru_cache
 from struct import Struct

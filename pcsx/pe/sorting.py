@@ -1,14 +1,9 @@
 """Merge sort as in Pacemaker, for comparisons that are not transitive."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
-from typing import TypeVar
-
-T = TypeVar("T")
 
 
-def merge_sorted(items: list[T], compare: Callable[[T, T], int]) -> list[T]:
+def merge_sorted[T](items: list[T], compare: Callable[[T, T], int]) -> list[T]:
     """Return *items* sorted by *compare*. Equal items keep their order.
 
     Pacemaker's comparisons are not always transitive, so the result depends on the algorithm: split

@@ -4,8 +4,6 @@ It separates scheduling from execution. `graph.py` builds it, `run.py` runs it, 
 it as Pacemaker's graph XML. `transition_json.py` has the form in which it is stored and sent.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import Final
 
@@ -24,7 +22,7 @@ CLEARED_TASK: Final = "pcsx_cleared_task"
 REPORTED: Final = "asyncmon"
 """The task name of a failure that a health check or client reported, outside any operation."""
 
-Busy = tuple[str, str]
+type Busy = tuple[str, str]
 """A resource and a node on which an earlier transition is still working (`waiting.py`).
 
 In place of the resource there can be `FENCING`, `SHUTTING_DOWN`, or "" if the node must not be

@@ -4,13 +4,11 @@ Values are found by their names, so a field with a default can be added or remov
 version. Actions and reasons are tables, because a transition can have tens of thousands.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import fields
 from operator import attrgetter
-from typing import Final, TypedDict, TypeVar, get_type_hints
+from typing import Final, TypedDict, get_type_hints
 
 from pcsx.pe.reasons import Reason
 from pcsx.pe.transition import GraphAction, Transition
@@ -18,7 +16,6 @@ from pcsx.text.typed_json import decode
 
 VERSION: Final = 1
 
-_Record = TypeVar("_Record", GraphAction, Reason, Transition)
 _TABLES: Final = ("actions", "reasons")
 _TYPES: Final = {kind: get_type_hints(kind) for kind in (GraphAction, Reason, Transition)}
 
@@ -61,24 +58,32 @@ def decode_transition(text: str) -> Transition:
     return _create(Transition, {**details, "actions": actions, "reasons": reasons})
 
 
-def _encode_table(kind: type[_Record], records: Iterable[_Record]) -> _Table:
+def _encode_table[RecordT: (GraphAction, Reason, Transition)](
+    kind: type[RecordT], records: Iterable[RecordT]
+) -> _Table:
     columns = [field.name for field in fields(kind)]
     read_row = attrgetter(*columns)
     return _Table(columns=columns, rows=[list(read_row(record)) for record in records])
 
 
-def _decode_table(kind: type[_Record], table: _Table) -> tuple[_Record, ...]:
+def _decode_table[RecordT: (GraphAction, Reason, Transition)](
+    kind: type[RecordT], table: _Table
+) -> tuple[RecordT, ...]:
     rows = (dict(zip(table["columns"], row, strict=True)) for row in table["rows"])
     return tuple(_create(kind, _decode_fields(kind, row)) for row in rows)
 
 
-def _decode_fields(kind: type[_Record], values: Mapping[str, object]) -> dict[str, object]:
+def _decode_fields[RecordT: (GraphAction, Reason, Transition)](
+    kind: type[RecordT], values: Mapping[str, object]
+) -> dict[str, object]:
     """Check the type of each of the *values*, and leave out those that *kind* does not have."""
     types = _TYPES[kind]
     return {name: decode(types[name], value) for name, value in values.items() if name in types}
 
 
-def _create(kind: Callable[..., _Record], values: Mapping[str, object]) -> _Record:
+def _create[RecordT: (GraphAction, Reason, Transition)](
+    kind: Callable[..., RecordT], values: Mapping[str, object]
+) -> RecordT:
     try:
         return kind(**values)
     except TypeError as error:  # a field without a default is missing

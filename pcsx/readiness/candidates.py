@@ -4,8 +4,6 @@ Standby mode and failures are ignored, because they are temporary. The DC's fail
 each node's readiness checks both use this, so they agree on which node must check which service.
 """
 
-from __future__ import annotations
-
 from datetime import datetime
 
 from pcsx.cib.document import Cib

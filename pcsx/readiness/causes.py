@@ -3,8 +3,6 @@
 The cause may be another resource, such as a dependency that has failed or is banned.
 """
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from pcsx.pe.explain.hints import first_reason

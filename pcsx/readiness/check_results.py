@@ -5,8 +5,6 @@ resource may provide, such as a file system or a VIP, the failure is excused and
 as unverified.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

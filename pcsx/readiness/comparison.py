@@ -4,8 +4,6 @@ Each node compares itself, and adds the differences to its own report. They are 
 remarks for everything that reads reports, and they outlive the loss of the active node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from copy import deepcopy
 from typing import NamedTuple

@@ -5,8 +5,6 @@ other way round. That is possible with utilization limits, and with colocations 
 mandatory ones. The failover forecast must then consider more than one placement.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.cib.document import Cib

@@ -4,8 +4,6 @@ Location rules keep services on nodes that have such an attribute. The agent rem
 stops, so disabling a `ping` clone stops those services too, although no constraint names it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from lxml import etree

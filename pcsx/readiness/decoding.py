@@ -4,10 +4,8 @@ They may be of another release, so missing keys get defaults. Each function retu
 value is invalid. It never raises, because any resource agent can overwrite a report's attribute.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
-from typing import Final, TypeVar
+from typing import Final
 
 from pcsx.common.readiness_model import (
     ForecastReport,
@@ -37,7 +35,7 @@ NO_FORECAST: Final = LossForecast(
     skips_faults=False,
 )
 
-_Defaults = Mapping[str, object]
+type _Defaults = Mapping[str, object]
 """The values of the keys that an older release does not send."""
 _START_REPORT: Final[_Defaults] = {
     "basis": "",
@@ -62,8 +60,6 @@ _FACTS: Final[_Defaults] = {
     "held": [],
     "reachability": {},
 }
-
-_T = TypeVar("_T")
 
 
 def decode_start_report(value: object) -> StartReport | None:
@@ -94,13 +90,13 @@ def decode_facts(value: object) -> ReadinessFacts | None:
         faults = {name: NO_FAULTS | own for name, own in value["faults"].items()}
         reports = {name: _START_REPORT | report for name, report in value["readiness"].items()}
         forecast = (NO_FORECAST | value["forecast"]) if value["forecast"] else value["forecast"]
-    except (AttributeError, KeyError, TypeError):  # a part is missing, or has the wrong type
+    except AttributeError, KeyError, TypeError:  # a part is missing, or has the wrong type
         return None
     parts = {"nodes": nodes, "faults": faults, "readiness": reports, "forecast": forecast}
     return _decode(ReadinessFacts, value | parts, _FACTS)
 
 
-def _decode(kind: type[_T], value: object, defaults: _Defaults) -> _T | None:
+def _decode[T](kind: type[T], value: object, defaults: _Defaults) -> T | None:
     try:
         return decode(kind, {**defaults, **value} if isinstance(value, dict) else value)
     except ValueError:

@@ -5,8 +5,6 @@ images, document roots, packaged files, and all files while a node runs release 
 each node's readiness report, by node name.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from fnmatch import fnmatchcase

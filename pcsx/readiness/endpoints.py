@@ -4,8 +4,6 @@ Each node lists these *endpoints* in its readiness report, because only it can r
 configuration files. All members then probe them (`reachability.py`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from ipaddress import ip_address
 from typing import Final
@@ -29,7 +27,7 @@ ENDPOINTS_MAX: Final = 1000
 """The maximum number of endpoints in a report, which must fit into a node's status."""
 _WILDCARDS: Final = ("", "*", "0.0.0.0", "::")
 
-Listeners = Sequence[tuple[str, int]]
+type Listeners = Sequence[tuple[str, int]]
 
 
 def find_endpoints(

@@ -11,8 +11,6 @@ target off, so they give at most CHECKED. Only a real fencing (`PastFencing`) or
 watchdog gives TESTED.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from datetime import UTC, datetime
 from itertools import product

@@ -1,7 +1,5 @@
 """Combine a member's tests and background queries of a fence device into one result."""
 
-from __future__ import annotations
-
 from dataclasses import field
 from typing import Final, NamedTuple
 

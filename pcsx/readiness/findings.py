@@ -1,7 +1,5 @@
 """The errors and warnings about failover readiness that commands print."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 
 from pcsx.common.readiness_model import StartReport

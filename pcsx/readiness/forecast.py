@@ -11,8 +11,6 @@ again. A *dead link* is a failing network health check, and a *barred* standby i
 scheduler avoids for its health or an earlier failure. `model.LossForecast` describes the result.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from datetime import datetime
 from typing import Final
@@ -56,9 +54,9 @@ DOWN_MAX: Final = 20
 IDLE_MAX: Final = 100
 """The maximum number of resources listed as already stopped."""
 
-Unfit = Collection[tuple[str, str]]
+type Unfit = Collection[tuple[str, str]]
 """(primitive, node) for each start that the nodes' readiness checks show would fail."""
-Placement = tuple[tuple[str, ...], tuple[str, ...]]
+type Placement = tuple[tuple[str, ...], tuple[str, ...]]
 """The nodes that a service is running on, and its standbys."""
 
 

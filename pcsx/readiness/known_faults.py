@@ -5,8 +5,6 @@ A fault must outlast both, and a reboot of its node. Otherwise a service would f
 node just because the evidence is missing for a second.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import replace
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """Detect links that are down, lose packets or drop large ones, from the heartbeat statistics."""
 
-from __future__ import annotations
-
 from collections import deque
 from typing import Final
 

@@ -5,8 +5,6 @@ under `watched_data` is *held* on that node (`daemon/state/data_holds.py`). Any 
 start on a standby, so its data affects neither placement nor any procedure.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Decide whether the other nodes keep quorum without a node, and would recover its services."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from typing import NamedTuple
 

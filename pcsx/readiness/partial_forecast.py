@@ -9,8 +9,6 @@ such as nodes, options and fence devices, is the *context*. While that is unchan
 whose checksum has changed are simulated, on a CIB from which the others are removed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from copy import deepcopy
 from datetime import datetime

@@ -1,7 +1,5 @@
 """The parts of the services that must fail over, and where a plan runs them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 

@@ -8,8 +8,6 @@ there, such as a file system, might explain it. Only the active node can tell wh
 does not, that node lists the resource under `everywhere`, and the fault counts on the standbys too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 from typing import Final
@@ -21,7 +19,7 @@ from pcsx.readiness.reports import FAULTS, INVALID, KINDS, UNCHECKED, reasons_by
 from pcsx.readiness.round_model import Activity, RoundResult
 from pcsx.readiness.start_checks import Pairs, StartCheck
 
-RunChecks = Callable[[Sequence[StartCheck]], RoundResult]
+type RunChecks = Callable[[Sequence[StartCheck]], RoundResult]
 FRESH_MAX: Final = 3
 """Up to this many resources are checked from scratch (`daemon/readiness/readiness_checks.py`).
 

@@ -1,7 +1,5 @@
 """What the verdicts of `reachability.py` mean for a standby's rating, and for the status."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from typing import Final
 

@@ -8,8 +8,6 @@ A port is *known* once another node than the holder has connected to it. From th
 answer. Any other port may be a wrong guess, or open only to the clients' network.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from enum import IntEnum
 from typing import Final, NamedTuple

@@ -4,8 +4,6 @@ The daemon sets the address's node attribute only after a promotion. Without it,
 seem to have no node whenever no replica is readable.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from pcsx.cib.resources import readers

@@ -4,8 +4,6 @@ Reasons are left out, because they quote parameters and constraints. The reports
 are rebuilt key by key, so that a key from a later release is never shown unchecked.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Final
 

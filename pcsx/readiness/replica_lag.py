@@ -5,8 +5,6 @@ within the limit if it has applied what the primary had written that long ago. T
 synchronised clocks, and an idle primary causes no lag.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from typing import Final, NamedTuple
 

@@ -1,13 +1,11 @@
 """Grade the instances of replicated services by what they report (`ReplicaState`)."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 
 from pcsx.common.assessment import CHECKED, Assessment, Grade
 from pcsx.common.health import ReplicaState
 
-States = Mapping[str, ReplicaState]
+type States = Mapping[str, ReplicaState]
 """The states of one primitive, by node."""
 
 

@@ -1,7 +1,5 @@
 """Merge the nodes' reports on whether they could start each resource."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from typing import Final, Literal, NamedTuple
 

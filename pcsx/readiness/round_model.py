@@ -3,8 +3,6 @@
 A *stamp* is a fingerprint of some files, which changes whenever one of them does.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import field
 from typing import NamedTuple

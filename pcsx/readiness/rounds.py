@@ -11,10 +11,8 @@ A resource is *active* on this node unless it is stopped. It is *running* if it 
 starting and has not failed. `StartReport` in `model.py` describes each field of the report.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
-from typing import Final, Protocol, TypeVar
+from typing import Final, Protocol
 
 from pcsx.common.checksums import checksum_of
 from pcsx.common.readiness_model import ConfigDigests, StartReport, UsedPaths
@@ -57,8 +55,6 @@ _SEVERITIES: Final = (
     UNCHECKED,  # no check failed; this is also the severity of a risk
 )
 """The worst first."""
-
-_T = TypeVar("_T")
 
 
 class ResourceChecker(Protocol):
@@ -243,7 +239,7 @@ def add_remarks(report: StartReport, id: str, remarks: list[CheckRemark]) -> Non
                 report.setdefault("causes", {})[id] = remark.cause
 
 
-def _truncated(by_resource: dict[str, _T]) -> dict[str, _T]:
+def _truncated[T](by_resource: dict[str, T]) -> dict[str, T]:
     return {id: by_resource[id] for id in sorted(by_resource)[:RESULTS_MAX]}
 
 

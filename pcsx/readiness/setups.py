@@ -1,7 +1,5 @@
 """Describe how a service is set up on one machine, for `drift` and `comparison`."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

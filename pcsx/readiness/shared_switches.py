@@ -4,8 +4,6 @@ Fencing one of them would power off the other, and leave the failed node running
 device can show this. Host names are not resolved, so a name and its address count as different.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 from contextlib import suppress

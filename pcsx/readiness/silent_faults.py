@@ -3,8 +3,6 @@
 They cause no outage yet. `daemon/readiness/local_faults.py` detects them; see `MemberFaults`.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping
 from typing import Final, Literal

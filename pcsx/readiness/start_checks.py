@@ -7,8 +7,6 @@ that a missing mount or address is not taken for a fault.
 A *health check* is something else: a test of the running service that the user configures.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import datetime
 from itertools import permutations

@@ -8,8 +8,6 @@ A higher `Grade` is worse: TESTED < CHECKED < UNCHECKABLE < EXCUSED < SUSPECT < 
 gets the weakest grade of everything that the service needs there.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 

@@ -4,8 +4,6 @@ The daemon records each start as a `ServiceRun`. The first round of readiness ch
 the service's definition and the state of its files as a `Trial`. Later rounds compare against that.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 
 from pcsx.common.checksums import checksum_of
@@ -13,7 +11,7 @@ from pcsx.common.readiness_model import FileTraits
 from pcsx.readiness.round_model import Activity, Trial
 from pcsx.readiness.start_checks import StartCheck
 
-Stamp = Callable[[Sequence[str]], str]
+type Stamp = Callable[[Sequence[str]], str]
 """Returns a fingerprint that changes whenever one of the given files does."""
 
 

@@ -17,8 +17,6 @@ it is `unknown` if there is no node or `_missing_inputs` has any, and else `whol
 fail). The overall grade is separate: a `whole` cluster can still have a standby that would fail.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 

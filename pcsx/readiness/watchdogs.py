@@ -1,7 +1,5 @@
 """Decide whether a node can take part in watchdog fencing."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Final
 

@@ -7,8 +7,6 @@ configuration, and form a chain when a new node admits the next one. Trust is th
 even if every node that the receiver knew has been replaced.
 """
 
-from __future__ import annotations
-
 import hmac
 import struct
 from collections.abc import Collection, Iterator

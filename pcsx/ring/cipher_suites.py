@@ -4,8 +4,6 @@ The suite is part of the committed configuration and is never negotiated: a mach
 suites in its configuration. The steps of a change are in `suite_change.py`.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import Final
 

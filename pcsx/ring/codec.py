@@ -10,8 +10,6 @@ than a small multiple of the input size. For speed, the code for each class is g
 source and compiled.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Callable, Mapping
 from dataclasses import fields, is_dataclass
@@ -21,9 +19,7 @@ from types import NoneType, UnionType
 from typing import (
     Any,
     Final,
-    Generic,
     NewType,
-    TypeVar,
     Union,
     cast,
     get_args,
@@ -32,8 +28,6 @@ from typing import (
 )
 
 from pcsx.ring.transport import frames
-
-Message = TypeVar("Message")
 
 SMALL: Final = 224
 """Smaller non-negative integers take one byte. A higher first byte encodes length and sign."""
@@ -48,7 +42,7 @@ class Malformed(Exception):
     """The bytes are not a message of this family and version."""
 
 
-class Codec(Generic[Message]):
+class Codec[Message]:
     """Encodes a family of messages as a version, a type id, and then the fields in order."""
 
     def __init__(self, version: int, classes: Mapping[int, type]) -> None:
@@ -433,7 +427,7 @@ def _is_flat(hint: Any) -> bool:
     """Return whether *hint* is a class with so few plain fields that it is worth inlining."""
     if not is_dataclass(hint) or not 0 < len(fields(hint)) <= 4:
         return False
-    return all(field.init and field.type in ("int", "bool", "bytes") for field in fields(hint))
+    return all(field.init and field.type in (int, bool, bytes) for field in fields(hint))
 
 
 def _is_zero_sized(hint: Any) -> bool:

@@ -5,8 +5,6 @@ is one incarnation of a node's daemon. The *lineage* identifies the cluster's hi
 when the cluster is restarted with `force-new`.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from dataclasses import asdict, replace

@@ -4,8 +4,6 @@ Each function returns the new configuration, or raises `Failed` with the reason.
 it to the Raft log (`log/reconfiguration.py`).
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping
 from dataclasses import replace

@@ -5,8 +5,6 @@ leader can therefore tell whether the key still has to be rotated, and no node t
 caller merely because it has such a key.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 from hashlib import sha256

@@ -10,8 +10,6 @@ at any earlier level. Such a cluster behaves as if it were at `OLDEST_LEVEL`, an
 records that. So no code asks whether a level up to `OLDEST_LEVEL` is active.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

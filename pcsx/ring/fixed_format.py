@@ -8,8 +8,6 @@ Layout: a header with the kind and the view id, the sequence numbers, then the l
 payloads.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterable
 from typing import Final

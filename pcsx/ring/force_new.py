@@ -4,8 +4,6 @@ That command restarts a cluster from one node, and records the last boot counter
 A node has rejoined once the log records a later boot for it.
 """
 
-from __future__ import annotations
-
 from pcsx.ring.config import RingConfig
 from pcsx.ring.log.reconfiguration import MUST_REJOIN, read_node_numbers
 

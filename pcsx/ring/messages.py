@@ -6,8 +6,6 @@ already does. A *view* is an agreed membership. `view/membership.py` and `view/t
 explain the first two groups of messages, and `log/lease.py` explains rounds, promises and stamps.
 """
 
-from __future__ import annotations
-
 from enum import IntEnum
 from typing import Final
 
@@ -356,7 +354,7 @@ class DiskReport:
 
 
 ViewMessage = Join | Prepare | Flush | RecoveryPlan | Complete | Install | ViewInstalled
-OrderMessage = Data | Ordered | Ack | Nack
+type OrderMessage = Data | Ordered | Ack | Nack
 LogMessage = (
     PreVote
     | PreVoteResp
@@ -371,7 +369,7 @@ LogMessage = (
     | ReadIndex
     | ReadIndexResp
 )
-Message = ViewMessage | OrderMessage | LogMessage | Direct | DiskReport
+type Message = ViewMessage | OrderMessage | LogMessage | Direct | DiskReport
 
 MESSAGES: Final[Codec[Message]] = Codec(
     1,

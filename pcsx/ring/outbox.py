@@ -6,8 +6,6 @@ number. Dependent effects are released when the disk confirms that ticket. Ticke
 order.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable
 from dataclasses import replace

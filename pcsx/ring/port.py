@@ -9,8 +9,6 @@ an id that matches a request with its result. The *solo rule* lets the survivor 
 cluster continue alone after fencing its peer.
 """
 
-from __future__ import annotations
-
 from enum import IntEnum, StrEnum
 
 from pcsx.common.lean import dataclass

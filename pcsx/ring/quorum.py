@@ -4,8 +4,6 @@ The weight of a node is twice its votes, plus 1 for the tie-breaker node. A set 
 if it has more than half of the total weight, so any two quorums of one configuration intersect.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import field
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """A retry timer with exponential back-off."""
 
-from __future__ import annotations
-
 from pcsx.common.lean import dataclass
 
 

@@ -13,8 +13,6 @@ This module has the rules that span several components:
 The ring starts with its first event. Until then, `deadline_ms` is 0.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from random import Random

@@ -7,8 +7,6 @@ advances only after every node, remote node and witness has stored the current s
 docs/internals/ring.md 8.21.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from hashlib import sha256
@@ -17,7 +15,7 @@ from pcsx.ring.admission_proofs import without_admission_proofs
 from pcsx.ring.cipher_suites import CipherSuite, SuiteStage
 from pcsx.ring.config import WITNESS, RingConfig
 
-_KeyChange = Callable[[int, bytes, bytes], tuple[bytes, bytes]]
+type _KeyChange = Callable[[int, bytes, bytes], tuple[bytes, bytes]]
 """Returns a voter's new `key` and `other_key` from its id and its present ones."""
 
 

@@ -6,8 +6,6 @@ heartbeat *rounds* with a *promise* not to elect another leader for a while. Tha
 disk before a response is sent.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import asdict, replace
 from typing import Any, Final

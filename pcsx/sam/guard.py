@@ -5,8 +5,6 @@ through a pipe. The daemon's local socket provides the quorum state, and publish
 state.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import select

@@ -5,8 +5,6 @@ Signals, time and quorum changes come in as events. Each start is a numbered ins
 an instance stores is passed to the next one.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import Final
 
@@ -78,7 +76,7 @@ class Stop:
     """The user has asked to stop the program."""
 
 
-SamEvent = SamQuorumChanged | Healthy | DataSaved | InstanceExited | Stop | Tick
+type SamEvent = SamQuorumChanged | Healthy | DataSaved | InstanceExited | Stop | Tick
 
 
 # --- effects --------------------------------------------------------------------------------------
@@ -114,7 +112,7 @@ class SamExited:
     status: int
 
 
-SamEffect = StartInstance | Signal | PublishState | SamExited
+type SamEffect = StartInstance | Signal | PublishState | SamExited
 
 
 class Sam:

@@ -4,13 +4,15 @@ Without arguments it is the SBD fence agent. With an argument it runs a manageme
 `ocf:pcsx:sbd`, such as enabling the reader, which is pcsx's replacement for `sbd watch`.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import sys
 
 from pcsx.errors import Failed
+lazy from pcsx.sbd import service
+lazy from pcsx.sbd.fence import SbdAgent
+lazy from pcsx.sbd.settings import read_variables
+lazy from pcsx.system.watchdog import is_system_daemon
 
 
 def main(arguments: list[str]) -> int:
@@ -25,17 +27,11 @@ def main(arguments: list[str]) -> int:
 
 
 def _fence() -> str:
-    from pcsx.sbd.fence import SbdAgent
-
     lines = (line.rstrip("\n").partition("=") for line in sys.stdin)
     return SbdAgent({name: value for name, _, value in lines}).run()
 
 
 def _manage(task: str) -> str:
-    from pcsx.sbd import service
-    from pcsx.sbd.settings import read_variables
-    from pcsx.system.watchdog import is_system_daemon
-
     if task == "variables":
         return json.dumps(read_variables())
     if not is_system_daemon(os.environ.get("PCSX_RUN_DIR", "/")):

@@ -3,8 +3,6 @@
 It runs in a thread, because a hung daemon must not keep the reader from petting the watchdog.
 """
 
-from __future__ import annotations
-
 import contextlib
 import threading
 import time

@@ -5,8 +5,6 @@ ignores. A mark means that either a reader is watching the mailbox, or the watch
 node since.
 """
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import fcntl

@@ -6,14 +6,12 @@ write fails. This agent lets sbd write the message, and then verifies it. The ta
 the message was seen on enough marked disks, and the target has had time to reset.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import threading
 import time
 from collections.abc import Callable, Mapping
-from typing import Final, TypeVar
+from typing import Final
 
 from pcsx.common.lean import dataclass
 from pcsx.errors import Failed
@@ -28,8 +26,6 @@ from pcsx.sbd.disk import (
 from pcsx.sbd.program import sbd_command
 from pcsx.sbd.settings import parse_disks, parse_options, read_variables
 from pcsx.values import parse_bool, parse_count
-
-_T = TypeVar("_T")
 
 _READ_TIMEOUT_S: Final = 5.0
 """How long to wait for a disk."""
@@ -191,9 +187,9 @@ class SbdAgent:
 
         return self._read_disks(read)
 
-    def _read_disks(self, read: Callable[[str, SbdDisk], _T]) -> list[_T]:
+    def _read_disks[T](self, read: Callable[[str, SbdDisk], T]) -> list[T]:
         """Return the result of *read* for each disk, skipping those with a hung read."""
-        results: dict[str, _T] = {}
+        results: dict[str, T] = {}
 
         def read_disk(path: str) -> None:
             try:

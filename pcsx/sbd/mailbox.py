@@ -4,8 +4,6 @@ The thread also renews the *mark* in the node's slot, which shows a fencing node
 being watched.
 """
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import threading

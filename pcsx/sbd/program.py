@@ -1,7 +1,5 @@
 """Runs the `sbd` program, which initializes disks, allocates slots and writes messages."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Iterable

@@ -6,8 +6,6 @@ once a fencing message is written, the node resets within that time, counted fro
 quorum. If the reader crashes, the watchdog stays armed.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import signal

@@ -1,7 +1,5 @@
 """Manages the systemd unit of the SBD reader (pcsx's `sbd watch`), and the takeover from sbd."""
 
-from __future__ import annotations
-
 import os
 import stat
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Parses sbd's settings in /etc/default/sbd or /etc/sysconfig/sbd, for pcsx's own SBD reader."""
 
-from __future__ import annotations
-
 import contextlib
 import getopt
 import os

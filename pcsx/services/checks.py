@@ -1,10 +1,8 @@
 """Choose the checks for a resource's agent or unit, from each service's `readiness.py`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from posixpath import basename
-from typing import Final, TypeVar
+from typing import Final
 
 from pcsx.catalog.model import AgentKey, parse_key
 from pcsx.readiness.machine.facts import MachineFacts
@@ -13,8 +11,6 @@ from pcsx.readiness.machine.servers import ServerTest
 from pcsx.readiness.machine.service_checks import ServiceChecks, ServiceInputs, StartCommand
 from pcsx.readiness.start_checks import StartCheck
 from pcsx.services.discovery import import_from_services
-
-_Entry = TypeVar("_Entry")
 
 _SERVICES: Final[list[ServiceChecks]] = [
     module.CHECKS for module in import_from_services("readiness")
@@ -29,7 +25,9 @@ def _normalize(agent: AgentKey) -> AgentKey:
     return agent
 
 
-def _merge(table_of: Callable[[ServiceChecks], Mapping[str, _Entry]]) -> dict[AgentKey, _Entry]:
+def _merge[EntryT](
+    table_of: Callable[[ServiceChecks], Mapping[str, EntryT]],
+) -> dict[AgentKey, EntryT]:
     return {
         _normalize(parse_key(name)): entry
         for service in _SERVICES
@@ -44,7 +42,7 @@ _OPTIONAL_PORTS: Final = _merge(lambda service: service.optional_ports)
 _UNRELIABLE: Final = _merge(lambda service: dict.fromkeys(service.unreliable_validation, True))
 
 
-def _look_up(table: Mapping[AgentKey, _Entry], check: StartCheck) -> _Entry | None:
+def _look_up[EntryT](table: Mapping[AgentKey, EntryT], check: StartCheck) -> EntryT | None:
     """Return the entry for the agent of *check*, or for the template of its unit."""
     standard, provider, type_ = key = _normalize(check.agent)
     if key not in table and standard == "systemd":

@@ -1,7 +1,5 @@
 """Find the modules with which the services extend readiness, the status, reviews and recipes."""
 
-from __future__ import annotations
-
 import os
 from importlib import import_module
 from types import ModuleType

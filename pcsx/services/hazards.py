@@ -1,7 +1,5 @@
 """Collect the warnings about a configuration from each service's `hazards.py`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The type with which a service's `problems.py` adds to the status what its agent leaves out."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Mapping
 from datetime import datetime
 from typing import NamedTuple

@@ -4,14 +4,12 @@ It is the base class of `Run`, which adds the ability to commit changes. Code th
 only a `CommandContext` can read the configuration and warn, but cannot change it.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pcsx.change.intent import Intent
 from pcsx.errors import Failed, Finding, Refused, Severity, clipped
@@ -19,12 +17,15 @@ from pcsx.shell.sources.source import Source
 from pcsx.text.plain_text import command_line, printable
 from pcsx.text.redact import redacted, redacted_words
 from pcsx.values import parse_duration_ms
-
-if TYPE_CHECKING:
-    from pcsx.cib.document import Cib
-    from pcsx.replies import ProgressMessage
-    from pcsx.shell.base.envelope_model import PacemakerOrigin
-    from pcsx.shell.base.progress import WaitingLine
+lazy from pcsx.cib.changes.history import REMARK
+lazy from pcsx.cib.document import Cib
+lazy from pcsx.replies import ProgressMessage
+lazy from pcsx.shell.base.envelope_model import PacemakerOrigin
+lazy from pcsx.shell.base.files import write_bytes
+lazy from pcsx.shell.base.progress import WaitingLine
+lazy from pcsx.shell.sources import shadows
+lazy from pcsx.shell.sources.file_access import open_file
+lazy from pcsx.shell.sources.live import LiveSource
 
 WAIT_S: Final = 3600.0
 """The time limit of `--wait` without a value."""
@@ -33,10 +34,10 @@ ROLLBACK_S: Final = 300.0
 REQUEST_S: Final = 60.0
 """The default of `--request-timeout`."""
 
-Given = dict[str, str | bool]
+type Given = dict[str, str | bool]
 """The options on the command line by name: the value, or True for a flag."""
 
-Admit = Callable[["CommandContext"], None]
+type Admit = Callable[["CommandContext"], None]
 """A hook that is called before a command runs, and raises to reject it."""
 
 
@@ -166,7 +167,6 @@ class CommandContext:
             return self.option("f")
         if self.flag("pacemaker"):
             return None
-        from pcsx.shell.sources import shadows
 
         return shadows.file_in_use(self.option("shadow"), ignores_copies=self._bypasses_shadow)
 
@@ -223,8 +223,6 @@ class CommandContext:
     @property
     def command(self) -> str:
         """Return the command line as it was typed, without passwords, for the history."""
-        from pcsx.cib.changes.history import REMARK
-
         remark = f"{REMARK}{self._remark}" if self._remark else ""
         return command_line(["pcsx", *redacted_words(self.argv, self.private)]) + remark
 
@@ -237,12 +235,8 @@ class CommandContext:
             if self.flag("pacemaker"):  # `admit_source` has not been asked
                 raise Failed("this command does not support --pacemaker")
             if self.file is not None:
-                from pcsx.shell.sources.file_access import open_file
-
                 self._source = open_file(self.file)
             else:
-                from pcsx.shell.sources.live import LiveSource
-
                 is_dry_run = self.flag("dry-run")
                 self._source = LiveSource(
                     self.request_timeout_s, self.progress, only_asks=is_dry_run
@@ -314,7 +308,6 @@ class CommandContext:
         """Write *data* to the file *path*, unless this is a dry run."""
         if not self.acts(f"write {path}"):
             return
-        from pcsx.shell.base.files import write_bytes
 
         write_bytes(path, data.encode() if isinstance(data, str) else data, mode=mode)
 
@@ -393,8 +386,6 @@ class CommandContext:
         self._last_progress = (count, text)
         if sys.stderr.isatty():
             if self._line is None:
-                from pcsx.shell.base.progress import WaitingLine
-
                 self._line = WaitingLine()
             self._line.show(f"{count}{text}")
         elif "text" in line:  # without a terminal, omit individual actions

@@ -6,8 +6,6 @@ the command before the lock is released. All processes stay in the caller's proc
 the terminal works as usual.
 """
 
-from __future__ import annotations
-
 import contextlib
 import ctypes
 import os
@@ -31,7 +29,7 @@ _TERMINATION_SIGNALS: Final = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 _PR_SET_PDEATHSIG: Final = 1
 _PR_SET_CHILD_SUBREAPER: Final = 36
 
-IsLost = Callable[[float], bool]
+type IsLost = Callable[[float], bool]
 """A callback that waits up to the given seconds, and returns whether the lock is lost."""
 
 

@@ -1,7 +1,5 @@
 """Report in the status that this node's cluster address is not assigned to any local interface."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from pcsx.common import problem_kinds as kinds

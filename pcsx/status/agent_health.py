@@ -4,8 +4,6 @@ A report with a severity is also listed as a problem. It counts only while the r
 that node.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Container, Iterable, Iterator, Mapping
 from typing import Final

@@ -1,7 +1,5 @@
 """Select the problems in the cluster status that trigger an alert."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """Describe the last backup of each service, and report those that are missing or overdue."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import datetime
 

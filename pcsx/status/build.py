@@ -4,12 +4,10 @@
 fencing, and finally lists the problems (`problems.py`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from copy import copy
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Final, Literal, NamedTuple, TypeVar
+from typing import Final, Literal, NamedTuple
 
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.moves import held_resources
@@ -74,13 +72,10 @@ from pcsx.status.recovery import outcome_of_failure
 from pcsx.status.service_details import describe_services
 from pcsx.status.services import add_service_health, promotion_wait
 from pcsx.status.ticket_status import ticket_objects
-
-if TYPE_CHECKING:
-    from pcsx.common.readiness_model import ReadinessFacts
-    from pcsx.readiness.pacemaker.facts import PacemakerForecast
+lazy from pcsx.common.readiness_model import ReadinessFacts
+lazy from pcsx.readiness.pacemaker.facts import PacemakerForecast
 
 SCHEMA: Final = "pcsx-status/1"
-_T = TypeVar("_T")
 
 
 class PacemakerFacts(NamedTuple):
@@ -340,7 +335,7 @@ def _node_type(node: Node) -> Literal["member", "remote", "guest"]:
     return "remote" if node.is_pcmk_remote else "member"
 
 
-def _without(value: _T, keys: Iterable[str]) -> _T:
+def _without[T](value: T, keys: Iterable[str]) -> T:
     """Return a copy of the JSON object *value* without *keys*, which its type does not require."""
     rest = copy(value)
     assert isinstance(rest, dict)

@@ -1,7 +1,5 @@
 """The results of the health checks in the status, and the problems that follow from them."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 
 from pcsx.cib.resources.health_checks import (

@@ -1,7 +1,5 @@
 """What the DC is waiting for, and when the status reports that as a problem."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import Final
 

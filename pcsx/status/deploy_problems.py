@@ -1,7 +1,5 @@
 """The applications whose last deploy the cluster has rolled back."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from pcsx.cib.document import Cib

@@ -1,12 +1,10 @@
 """Which resources should be running, and which of those are not."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
+lazy from pcsx.common.status_model import Status, StatusPrimitive, StatusResource
+
 TYPE_CHECKING = False
-if TYPE_CHECKING:  # `pcsx status` loads this module, and the model would slow it down
-    from pcsx.common.status_model import Status, StatusPrimitive, StatusResource
 
 
 def stopped_resources(value: Status) -> list[str]:

@@ -4,8 +4,6 @@
 `extra_copy_problems` describes the results for the status.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from datetime import datetime
 from typing import Final

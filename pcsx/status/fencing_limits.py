@@ -1,7 +1,5 @@
 """What keeps the cluster from fencing (`pe/recovery/fence_limits.py`), as the status shows it."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 
 from pcsx.cib.document import Cib

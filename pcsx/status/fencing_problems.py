@@ -1,7 +1,5 @@
 """The problems of fencing in the status: its set-up, its devices, and what waits for it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from pcsx.catalog.tables import LOCK_MANAGERS

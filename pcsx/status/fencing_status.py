@@ -1,7 +1,5 @@
 """Status messages about absent nodes that may still be running services, and what to do."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from datetime import datetime
 from typing import Final, Literal
@@ -23,7 +21,7 @@ RESTART_S: Final = 20
 POWERED_RESTART_S: Final = 300
 """The same for a machine that is powered on, which might have rebooted or be hung."""
 
-FencingHold = Literal["maintenance", "unmanaged"]
+type FencingHold = Literal["maintenance", "unmanaged"]
 """Why the scheduler fences no node."""
 _HOLD_TEXTS: Final[dict[FencingHold, str]] = {
     "maintenance": "Maintenance mode is delaying its fencing.",

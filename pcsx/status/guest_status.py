@@ -1,7 +1,5 @@
 """Report virtual machines that cannot leave their host, or whose host is not known."""
 
-from __future__ import annotations
-
 from pcsx.common import problem_kinds as kinds
 from pcsx.common.problems import Problem, new_problem
 from pcsx.common.status_model import StatusMigration

@@ -1,7 +1,5 @@
 """Report the starts and promotions that the ownership record holds back, and the way out."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from pcsx.common import problem_kinds as kinds

@@ -1,7 +1,5 @@
 """Report the runs of scheduled jobs that have failed, were cut short, were missed or overran."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import datetime
 

@@ -1,7 +1,5 @@
 """The problems of single nodes in the status: why one is absent, or cannot run resources."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import datetime
 

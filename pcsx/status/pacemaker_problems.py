@@ -1,7 +1,5 @@
 """The problems in the status that only a Pacemaker cluster has."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 
@@ -12,6 +10,7 @@ from pcsx.common.status_model import Status
 from pcsx.pe.model import WorkingSet
 from pcsx.status.expected_resources import stopped_resources
 from pcsx.text.listing import listed
+lazy from pcsx.cib.validation.change_check import check_cib
 
 _ACTIONS_MAX: Final = 8
 
@@ -23,7 +22,6 @@ def find_ignored_resources(work: WorkingSet) -> dict[str, str]:
     ids -= {rsc.base_id for top in work.resources if not top.removed for rsc in top.primitives()}
     if not ids:
         return {}
-    from pcsx.cib.validation.change_check import check_cib  # slow, and rarely needed
 
     return {f.subject: f.text for f in check_cib(cib) if f.subject in ids and f.severity == "error"}
 

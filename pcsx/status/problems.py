@@ -3,8 +3,6 @@
 The problems of the cluster as a whole are found here, and all others in the imported modules.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from pcsx.common import problem_kinds as kinds

@@ -1,7 +1,5 @@
 """Add to the status which replicas may serve reads."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from pcsx.cib.resources import readers

@@ -1,7 +1,5 @@
 """Read from a node's history what became of a failed operation."""
 
-from __future__ import annotations
-
 from pcsx.common.status_model import FailureOutcome
 from pcsx.pe.model import FailedOperation, OnFail, WorkingSet
 from pcsx.pe.read.index import in_order

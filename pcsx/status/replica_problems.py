@@ -1,7 +1,5 @@
 """The problems of replicated services, by what their instances report (`ReplicaState`)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 
 from pcsx.common import problem_kinds as kinds
@@ -9,7 +7,7 @@ from pcsx.common.problems import Problem, new_problem
 from pcsx.common.status_model import StatusPrimitive
 from pcsx.text.listing import listed
 
-_Instances = Mapping[str, StatusPrimitive]
+type _Instances = Mapping[str, StatusPrimitive]
 """The instances of one service, by node."""
 
 

@@ -1,7 +1,5 @@
 """The problems of resources in the status: stopped, unpromoted, blocked or failed ones."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Final
 

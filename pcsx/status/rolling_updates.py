@@ -4,8 +4,6 @@ Nodes are updated one at a time. The node being updated holds a cluster-wide loc
 and all others wait until it is released.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

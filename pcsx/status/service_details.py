@@ -4,8 +4,6 @@ A service is a top-level resource. An address or a volume that is a resource of 
 the service that must run on the same node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Final
 from urllib.parse import urlsplit

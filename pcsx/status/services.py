@@ -1,7 +1,5 @@
 """Apply what the services add to the status, in their `problems.py`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from datetime import datetime
 from typing import Final

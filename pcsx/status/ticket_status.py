@@ -1,7 +1,5 @@
 """The tickets in the status, and their problems: an expired lease, and services that ignore it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from pcsx.cib.document import Cib

@@ -1,10 +1,10 @@
 """`CIB_user`, with which a privileged caller assumes another user's rights, as in Pacemaker."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 from typing import Final, NamedTuple
+lazy import grp
+lazy import pwd
 
 VARIABLE: Final = "CIB_user"
 AS_USER: Final = "as-user"
@@ -37,12 +37,9 @@ def groups_of(name: str, gid: int | None = None) -> tuple[str, ...]:
 
     A user that exists only in ACLs has none.
     """
-    import grp
-    import pwd
-
     try:
         gids = os.getgrouplist(name, pwd.getpwnam(name).pw_gid if gid is None else gid)
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         return ()
 
     groups = []

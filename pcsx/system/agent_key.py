@@ -3,8 +3,6 @@
 It is a file in the run directory that only its owner can read, and it changes with each rotation.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 from typing import Final

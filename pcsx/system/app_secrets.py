@@ -1,7 +1,5 @@
 """Hide the secrets of this node's applications in what their programs have printed."""
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Generate a self-signed TLS certificate."""
 
-from __future__ import annotations
-
 from datetime import datetime
 
 from cryptography import x509

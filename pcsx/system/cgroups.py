@@ -1,7 +1,5 @@
 """Find the systemd services that this process runs in."""
 
-from __future__ import annotations
-
 import os
 import re
 from pathlib import Path

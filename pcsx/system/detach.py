@@ -3,8 +3,6 @@
 The bundled agents import this module at every action, so its own imports must stay cheap.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterable
 

@@ -4,8 +4,6 @@ Nothing here suspends a device, so no process can die and leave one frozen. The 
 of linux/dm-ioctl.h. All functions raise `OSError`.
 """
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import glob

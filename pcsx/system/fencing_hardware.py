@@ -1,7 +1,5 @@
 """Find this machine's watchdogs and BMC in sysfs. Opening a watchdog would arm it."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 from collections.abc import Iterator

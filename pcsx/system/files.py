@@ -3,11 +3,10 @@
 The bundled agents import this module at every action, so its own imports must stay cheap.
 """
 
-from __future__ import annotations
-
 import contextlib
 import fcntl
 import os
+lazy import ctypes
 
 
 def write_atomically(
@@ -65,8 +64,6 @@ def sync(*paths: str | os.PathLike[str]) -> None:
 
 def exchange(first: str, second: str) -> None:
     """Give two files or directories each other's names, in one step."""
-    import ctypes
-
     in_cwd = -100
     rename_exchange = 2
     library = ctypes.CDLL(None, use_errno=True)
@@ -77,8 +74,6 @@ def exchange(first: str, second: str) -> None:
 
 def sync_file_system(path: str | os.PathLike[str]) -> None:
     """Sync the file system that contains *path*. `os.sync` would also wait for blocked ones."""
-    import ctypes
-
     descriptor = os.open(path, os.O_RDONLY)
     try:
         if ctypes.CDLL(None, use_errno=True).syncfs(descriptor):

@@ -4,8 +4,6 @@ Its first line identifies the boot of the machine, because a run directory can b
 its owner can read it, because access lists may hide attributes.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 from typing import Final

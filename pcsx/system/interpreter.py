@@ -1,7 +1,5 @@
 """Start another Python process that finds the same modules as this one."""
 
-from __future__ import annotations
-
 import sys
 
 

@@ -1,7 +1,5 @@
 """Identifies the current boot of the machine."""
 
-from __future__ import annotations
-
 import contextlib
 
 

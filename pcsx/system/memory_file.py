@@ -1,7 +1,5 @@
 """Anonymous in-memory files, even if Python was built without `memfd_create`, as conda's is."""
 
-from __future__ import annotations
-
 import os
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Read this machine's mount table. This never waits for a file system, not even a dead one."""
 
-from __future__ import annotations
-
 import os
 
 from pcsx.text.mount_table import KernelMount, parse_mount_info

@@ -1,7 +1,5 @@
 """Send requests to the kernel over netlink(7), and decode its replies."""
 
-from __future__ import annotations
-
 import os
 import socket
 import struct

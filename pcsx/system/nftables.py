@@ -4,8 +4,6 @@ They go to the kernel over netlink, which needs no `nft` command. The structures
 linux/netfilter/nf_tables.h. Conditions are bytes, and their sum requires all of them.
 """
 
-from __future__ import annotations
-
 import contextlib
 import socket
 import struct

@@ -1,7 +1,5 @@
 """Checks whether a host name or address belongs to this machine, and validates the setting."""
 
-from __future__ import annotations
-
 import re
 import socket
 from typing import Final
@@ -18,7 +16,7 @@ def own_address(host: str) -> str:
         family, kind, _, _, socket_address = socket.getaddrinfo(host, 0, type=socket.SOCK_STREAM)[0]
         with socket.socket(family, kind) as probe:
             probe.bind(socket_address)
-    except (OSError, UnicodeError):
+    except OSError, UnicodeError:
         return ""
     return str(socket_address[0])
 
@@ -46,6 +44,6 @@ def _is_numeric(host: str) -> bool:
     """Return whether *host* is an IP address. The interface in its zone may appear later."""
     try:
         socket.getaddrinfo(host.partition("%")[0], 0, flags=socket.AI_NUMERICHOST)
-    except (OSError, UnicodeError):
+    except OSError, UnicodeError:
         return False
     return True

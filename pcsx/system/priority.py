@@ -1,7 +1,5 @@
 """Raises the scheduling priority of latency-sensitive processes."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 from typing import Final

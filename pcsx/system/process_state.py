@@ -3,8 +3,6 @@
 The bundled agents import this module at every action, so its own imports must stay cheap.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
@@ -42,7 +40,7 @@ def read_process(pid: int | str, *, only_main_thread: bool = False) -> ProcessSt
     try:
         with open(path, "rb", buffering=0) as file:
             text = file.read().decode(errors="replace")
-    except (FileNotFoundError, ProcessLookupError, PermissionError):
+    except FileNotFoundError, ProcessLookupError, PermissionError:
         return None
 
     # The name is in parentheses, and can itself contain any character.

@@ -1,7 +1,5 @@
 """Find the system services that are running on this machine, by the names of their processes."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 from collections.abc import Collection

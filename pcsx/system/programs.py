@@ -1,7 +1,5 @@
 """Run another program to its end. One that keeps running beside its caller needs `Popen`."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from collections.abc import Mapping, Sequence

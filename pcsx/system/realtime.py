@@ -3,8 +3,6 @@
 Each of these is optional. If the kernel refuses one, that is reported and the process continues.
 """
 
-from __future__ import annotations
-
 import ctypes
 import os
 import signal

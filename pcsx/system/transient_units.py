@@ -1,7 +1,5 @@
 """Build the call of `systemd-run` for a command that needs a service's user and environment."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 

@@ -4,8 +4,6 @@ A container engine accepts connections whatever state the container is in, so a 
 would never fail.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from pathlib import Path
@@ -38,7 +36,7 @@ def explain_unhealthy_port(run_dir: Path, resource: str, port: int) -> str:
     """Return why the agent of *resource* regards *port* as unhealthy; empty if it does not."""
     try:
         ports = decode(list[UnhealthyPorts], json.loads(_locate(run_dir, resource).read_bytes()))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return ""
     return next((entry.reason for entry in ports if entry.first <= port <= entry.last), "")
 

@@ -8,8 +8,6 @@ the daemon, pets the device until a daemon arms it again.
 Any call to a device can block. `ipmi_watchdog` waits for the BMC, despite `O_NONBLOCK`.
 """
 
-from __future__ import annotations
-
 import contextlib
 import ctypes
 import errno

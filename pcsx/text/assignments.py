@@ -1,7 +1,5 @@
 """A table as one line of `NAME=VALUE` words, which are quoted as in a shell."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Mapping
 

@@ -4,15 +4,13 @@ A password can be a separate argument (`--password X`), and can be nested in sev
 quoting (`sh -c "PGPASSWORD='x' psql"`). The line is therefore split the way a shell would.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Sequence
 from typing import Final
 
 from pcsx.values import is_secret
 
-Span = tuple[int, int]
+type Span = tuple[int, int]
 
 _NESTING_MAX: Final = 4
 _PART: Final = r"""(?s)(\s+)|'([^']*)'?|"((?:\\.|[^"\\])*+)"?|\\(.?)|([^\s'"\\]+)"""

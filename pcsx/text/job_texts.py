@@ -1,7 +1,5 @@
 """Describe the runs of a scheduled job. Times are in this machine's time zone."""
 
-from __future__ import annotations
-
 import time
 
 from pcsx.common.job_runs import MISSED_MAX, JobRun

@@ -4,8 +4,6 @@ A value from here can safely be walked recursively, its numbers fit into 64 bits
 can be encoded as UTF-8. `json.loads` alone guarantees none of this.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 from typing import Any, Final

@@ -1,12 +1,9 @@
 """Formats lists and counts for a message."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
+lazy from typing import Final
 
 TYPE_CHECKING = False  # `pcsx status` would take almost twice as long with `typing`
-if TYPE_CHECKING:
-    from typing import Final
 
 _NAMES_MAX: Final = 4
 

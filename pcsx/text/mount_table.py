@@ -1,7 +1,5 @@
 """Parse the kernel's mount tables and `/etc/fstab`, from this node or from another."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterable

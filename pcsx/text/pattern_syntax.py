@@ -5,8 +5,6 @@ parser. Whether a pattern is valid, and what a single character, class or escape
 `re`.
 """
 
-from __future__ import annotations
-
 import re
 from enum import Enum, auto
 from typing import Final

@@ -6,8 +6,6 @@ does, which tries each position of the pattern at each position of the text only
 read, so every node gets the same result.
 """
 
-from __future__ import annotations
-
 import re
 import warnings
 from collections.abc import Iterable, Sequence

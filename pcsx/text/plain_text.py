@@ -1,10 +1,9 @@
 """Escapes user-supplied text, so that it cannot control a terminal or forge log lines."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from typing import Final
+lazy import shlex
 
 _CONTROL: Final = "\x00-\x08\x0b-\x1f\x7f-\x9f\u2028\u2029\u202a-\u202e\u2066-\u2069"
 """Control characters except tab and newline, Unicode line breaks, and bidirectional overrides."""
@@ -29,8 +28,6 @@ def command_line(words: Iterable[str]) -> str:
 
 
 def _quoted(word: str) -> str:
-    import shlex
-
     if _UNSAFE_IN_LINE.search(word) is None:
         return shlex.quote(word)
     escaped = word.replace("\\", "\\\\").replace("'", "\\'")

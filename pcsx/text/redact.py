@@ -6,8 +6,6 @@ such a name, or a password in a command line. Everything that is displayed, reco
 pass through this module.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Collection, Iterable, Iterator

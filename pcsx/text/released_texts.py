@@ -8,8 +8,6 @@ checks each entry against the source code of the releases. The bundled agents im
 every action, so it imports nothing from pcsx.
 """
 
-from __future__ import annotations
-
 import re
 from enum import Enum
 from typing import Final, NamedTuple

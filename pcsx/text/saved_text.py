@@ -1,7 +1,5 @@
 """Decodes a text file: UTF-8, or UTF-16 with a byte-order mark, with any line endings."""
 
-from __future__ import annotations
-
 from codecs import BOM_UTF16_BE, BOM_UTF16_LE
 from io import BytesIO, TextIOWrapper
 from typing import Final

@@ -5,8 +5,6 @@ consist of nodes that it has never heard of. Every text that suggests the comman
 here.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

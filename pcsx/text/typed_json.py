@@ -5,8 +5,6 @@ The type's definition is the only schema. It can be built from `TypedDict` (an o
 unions and JSON's scalars.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import is_dataclass
 from enum import Enum
@@ -15,9 +13,6 @@ from types import UnionType
 from typing import (
     Any,
     Literal,
-    NotRequired,
-    Required,
-    TypeVar,
     Union,
     get_args,
     get_origin,
@@ -25,31 +20,25 @@ from typing import (
     is_typeddict,
 )
 
-_T = TypeVar("_T")
-_Decoder = Callable[[Any], Any]
+type _Decoder = Callable[[Any], Any]
 
 
-def decode(kind: type[_T], value: object) -> _T:
+def decode[T](kind: type[T], value: object) -> T:
     """Return the parsed JSON *value* as a *kind*, or raise ValueError if it does not match.
 
     Unknown keys are kept, because a later release may add some.
     """
     decoder = _decoder_for(kind)
-    result: _T = decoder(value)
+    result: T = decoder(value)
     return result
 
 
 @cache
 def keys_of(kind: Any) -> dict[str, tuple[Any, bool]]:
     """Return the type of each key of the `TypedDict` *kind*, and whether the key is required."""
-    keys = {}
-    for name, hint in get_type_hints(kind, include_extras=True).items():
-        # `__required_keys__` misses these markers if annotations are postponed.
-        if get_origin(hint) in (NotRequired, Required):
-            keys[name] = get_args(hint)[0], get_origin(hint) is Required
-        else:
-            keys[name] = hint, name in kind.__required_keys__
-    return keys
+    return {
+        name: (hint, name in kind.__required_keys__) for name, hint in get_type_hints(kind).items()
+    }
 
 
 _decoders: dict[object, _Decoder] = {}

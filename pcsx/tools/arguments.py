@@ -5,8 +5,6 @@ An option table is a string with one word per option, which lists its names: `na
 a value only if the next argument is not an option.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from functools import cache
 from typing import Final, NamedTuple

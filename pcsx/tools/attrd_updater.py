@@ -1,7 +1,5 @@
 """`attrd_updater`: transient attributes of nodes, with dampening."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.cib.state.transient import (

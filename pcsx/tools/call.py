@@ -9,8 +9,6 @@ process lacks, which is signalled by an exception:
 - `NeedsChild`: time and memory limits, for work that a caller can make slow.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import field, replace

@@ -1,7 +1,5 @@
 """`cibadmin`: the configuration as XML, for scripts and Ansible roles."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

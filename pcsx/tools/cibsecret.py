@@ -1,7 +1,5 @@
 """`cibsecret`, which is not supported because it copies files between the nodes with ssh."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.agents.invoke import NO_SECRET_COPIES

@@ -3,8 +3,6 @@
 Scripts and agents such as `fence_scsi` read these keys. They cannot be set.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.cib.properties.cluster_options import cluster_options

@@ -1,7 +1,5 @@
 """`crm_attribute`: attributes of nodes, cluster properties and default values."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

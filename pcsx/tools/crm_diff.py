@@ -1,7 +1,5 @@
 """`crm_diff`: the difference between two configurations, in Pacemaker's format."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.cib.document import Cib

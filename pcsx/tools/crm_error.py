@@ -1,7 +1,5 @@
 """`crm_error`: the texts of Pacemaker's exit codes and return codes."""
 
-from __future__ import annotations
-
 import errno
 import os
 from typing import Final

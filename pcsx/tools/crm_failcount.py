@@ -1,7 +1,5 @@
 """`crm_failcount`: how often a resource has failed on a node."""
 
-from __future__ import annotations
-
 from functools import reduce
 from typing import Final
 

@@ -1,7 +1,5 @@
 """`crm_master`: the older name of `crm_attribute --promotion`."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.tools.arguments import Arguments

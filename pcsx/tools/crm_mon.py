@@ -1,7 +1,5 @@
 """`crm_mon`: the state of the cluster, for people, agents and monitoring."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from html import escape
 from typing import Final

@@ -1,7 +1,5 @@
 """`crm_node`: the nodes of the cluster, and its quorum."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

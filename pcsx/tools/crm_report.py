@@ -1,7 +1,5 @@
 """`crm_report`: a wrapper for `pcsx report`, which collects data for troubleshooting."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

@@ -1,7 +1,5 @@
 """`crm_resource`: the state and the values of resources, and commands on them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Final

@@ -1,7 +1,5 @@
 """`crm_rule`: whether a date-based rule is in effect now, or at another time."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Final
 

@@ -1,7 +1,5 @@
 """`crm_simulate`: `pcsx simulate`, which has the same options."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

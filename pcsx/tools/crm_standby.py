@@ -1,7 +1,5 @@
 """`crm_standby`: the node attribute `standby`."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.cib.properties.attributes import permanent_attributes

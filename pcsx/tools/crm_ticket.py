@@ -1,7 +1,5 @@
 """`crm_ticket`: queries and changes multi-site tickets. booth calls it to grant and revoke them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 
@@ -25,7 +23,7 @@ from pcsx.tools.markup import element, joined, time_text
 from pcsx.tools.port import ToolResult, shown
 from pcsx.values import parse_count
 
-State = Mapping[str, str]
+type State = Mapping[str, str]
 _QUERIES: Final = ("info", "details", "raw", "query-xml", "constraints", "get-attr")
 _CHANGES: Final = (*WORDS, "cleanup", "set-attr", "delete-attr")
 

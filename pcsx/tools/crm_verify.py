@@ -1,7 +1,5 @@
 """`crm_verify`: whether a configuration is valid."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.cib.document import Cib

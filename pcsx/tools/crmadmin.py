@@ -1,7 +1,5 @@
 """`crmadmin`: reports a node's controller state, the DC, and the configured nodes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from functools import partial
 from typing import Final

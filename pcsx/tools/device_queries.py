@@ -1,7 +1,5 @@
 """`stonith_admin --query` and `--list-targets`, which run the agent of a fence device."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 from typing import Final

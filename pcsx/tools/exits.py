@@ -1,7 +1,5 @@
 """The exit codes of Pacemaker's tools, and the exception that ends a call with one of them."""
 
-from __future__ import annotations
-
 from typing import Final
 
 OK: Final = 0

@@ -1,7 +1,5 @@
 """Format the fencing history the way `stonith_admin` and `crm_mon` print it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import UTC, datetime
 from typing import Final

@@ -1,7 +1,5 @@
 """`iso8601`: parses dates and durations the way that CIB rules do."""
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, datetime
 from typing import Any, Final

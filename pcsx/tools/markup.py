@@ -1,7 +1,5 @@
 """Build XML as lines of text, in the exact layout of Pacemaker's tools, which agents grep."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from datetime import datetime
 from html import escape

@@ -1,7 +1,5 @@
 """`pacemakerd`, which agents ask for its version and features."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.cib.new_cluster import FEATURE_SET

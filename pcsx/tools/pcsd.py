@@ -1,7 +1,5 @@
 """`pcsd`, which Ansible roles only ask for its version. `pcsx.__main__` answers that."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.tools.call import Program, ToolCall

@@ -4,12 +4,10 @@
 caller's machine.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import field
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
 from pcsx.cib.document import Cib
 from pcsx.cib.state.status import SET
@@ -17,12 +15,10 @@ from pcsx.cib.state.transient import PRIVATE, AttributeChange
 from pcsx.common.lean import dataclass
 from pcsx.tools.exits import OK
 from pcsx.tools.markup import text_of
-
-if TYPE_CHECKING:
-    from pcsx.common.status_model import FencingCase
-    from pcsx.pe.model import WorkingSet
-    from pcsx.protocol import Request, RunAgent
-    from pcsx.replies import AgentReply
+lazy from pcsx.common.status_model import FencingCase
+lazy from pcsx.pe.model import WorkingSet
+lazy from pcsx.protocol import Request, RunAgent
+lazy from pcsx.replies import AgentReply
 
 
 @dataclass(frozen=True, slots=True)

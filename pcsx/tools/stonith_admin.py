@@ -1,7 +1,5 @@
 """`stonith_admin`: fences nodes, and lists fence devices and the fencing history."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Final

@@ -3,8 +3,6 @@
 Every call imports this module, so it must not import any tool.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 VERSION: Final = "3.0.2"

@@ -1,7 +1,5 @@
 """Runs an invocation for real, for tests of agents."""
 
-from __future__ import annotations
-
 import subprocess
 
 from pcsx.agents.types import Exit, Invocation

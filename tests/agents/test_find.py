@@ -1,7 +1,5 @@
 """Finding installed agents: only executable programs count as agents."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The plugins `external/*`, run by cluster-glue's own program. A stand-in is the BMC's client."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

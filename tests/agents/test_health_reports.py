@@ -1,7 +1,5 @@
 """An agent's health travels as a line and its fields, and a line alone is translated."""
 
-from __future__ import annotations
-
 import json
 from unittest.mock import Mock
 

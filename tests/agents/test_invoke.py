@@ -1,7 +1,5 @@
 """The arguments, environment and input that an agent is called with, under old and new names."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Programs whose output is parsed run in the C locale, whatever the administrator has set."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.agents.invoke import Call, Host, fence_invocation, invocation_of, metadata_invocation

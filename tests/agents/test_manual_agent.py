@@ -1,7 +1,5 @@
 """The agent that the manual shows keeps the manual's rules, and its line of health is shown."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

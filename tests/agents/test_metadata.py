@@ -1,7 +1,5 @@
 """Parsing an agent's metadata, and validating parameters against it."""
 
-from __future__ import annotations
-
 import json
 import os
 from contextlib import suppress
@@ -15,6 +13,10 @@ from pcsx.agents.metadata import metadata_from_json, parse_metadata
 from pcsx.errors import Refused
 from pcsx.values import RoleName
 from tests.recorded import RECORDED
+lazy from pcsx.agents.invoke import Host, metadata_invocation
+lazy from pcsx.agents.names import parse_agent
+lazy from pcsx.agents.types import Invocation
+lazy from tests.agents.running import run
 
 OCF = parse_metadata(
     b"""
@@ -148,11 +150,6 @@ def test_a_file_of_agents_is_read_whole():
     reason="resource-agents is not installed",
 )
 def test_an_installed_agent_describes_itself():
-    from pcsx.agents.invoke import Host, metadata_invocation
-    from pcsx.agents.names import parse_agent
-    from pcsx.agents.types import Invocation
-    from tests.agents.running import run
-
     name = parse_agent("ocf:heartbeat:Dummy")
     assert name is not None
     invocation = metadata_invocation(name, Host())

@@ -1,7 +1,5 @@
 """Parsing and validating agent names."""
 
-from __future__ import annotations
-
 from itertools import product
 
 import pytest

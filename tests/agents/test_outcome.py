@@ -1,7 +1,5 @@
 """How an agent's exit code, signal or timeout maps to the outcome of an operation."""
 
-from __future__ import annotations
-
 import errno
 import os
 

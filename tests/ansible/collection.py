@@ -1,7 +1,5 @@
 """Run modules of the collection without Ansible: a stand-in reads their arguments and results."""
 
-from __future__ import annotations
-
 import importlib.util
 import json
 import os

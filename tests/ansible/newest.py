@@ -1,7 +1,5 @@
 """Install the newest ansible-core, which needs a newer Python than Debian 12 has."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from pathlib import Path

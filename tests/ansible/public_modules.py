@@ -5,8 +5,6 @@ call runs four times, on daemons on loopback: in check mode, for real, again, an
 Printed is the result of each run, and the one that a cluster of Pacemaker gives if it differs.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import signal
@@ -262,7 +260,7 @@ class Runner:
         )
         try:
             answer = json.loads(ran.stdout.splitlines()[-1])
-        except (IndexError, ValueError):
+        except IndexError, ValueError:
             return "crashed", ran.stdout + ran.stderr
         if answer.get("failed"):
             return "failed", answer["msg"]

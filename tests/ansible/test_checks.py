@@ -1,7 +1,5 @@
 """The modules set checks as meta attributes, and leave other checks alone."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Each module changes what it is asked for, once, and says in check mode what it would change."""
 
-from __future__ import annotations
-
 import json
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Playbooks as users run them, with real daemons on loopback: from nothing to a service."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """The public Ansible modules for pcs work on pcsx as on Pacemaker."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The commands that public roles, modules and monitoring run, on a cluster of real daemons."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """`ansible-test sanity` accepts the collection: its documentation, options, imports and style."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

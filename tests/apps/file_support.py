@@ -1,7 +1,5 @@
 """Apply TOML files in a test."""
 
-from __future__ import annotations
-
 from pcsx.cib.edit.read import every_parameter
 from tests.shell.support import Ran, Shell
 

@@ -3,14 +3,14 @@
 `python recipe_cases.py DIRECTORY` writes a CIB for each case. It imports nothing else of the tests.
 """
 
-from __future__ import annotations
-
 import contextlib
 import io
 import os
 import shlex
 import sys
 from pathlib import Path
+
+lazy from pcsx import cli
 
 NODES = "".join(f'<node id="{number}" uname="n{number}"/>' for number in range(1, 5))
 DUMMIES = "".join(
@@ -90,8 +90,6 @@ def list_words(case: str, directory: Path, *, is_released: bool = False) -> list
 
 
 def main(directory: Path, *, is_released: bool) -> None:
-    from pcsx import cli
-
     os.environ["PCSX_STATE"] = str(directory / "state")
     for case in CASES:
         path = directory / f"{case}.xml"

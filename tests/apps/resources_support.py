@@ -1,7 +1,5 @@
 """Compare what recipes have built."""
 
-from __future__ import annotations
-
 import re
 
 from pcsx.cib.document import Cib

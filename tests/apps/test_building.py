@@ -1,7 +1,5 @@
 """Every recipe builds what its template did, also from a file, and keeps what 0.7.0 has built."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """Files in a running cluster. No update, prune or rollback takes an application from its data."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.cib.edit import read

@@ -1,7 +1,5 @@
 """An update beside an administrator who works by hand: tuning, manual changes, renames, pruning."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.cib.edit import read

@@ -1,7 +1,5 @@
 """Revisions restore resources exactly, stay small, and neither leak nor let anybody run code."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """A faulty file gets one message with its line, and any editor's file gives the same result."""
 
-from __future__ import annotations
-
 import io
 import sys
 

@@ -11,8 +11,6 @@ the cluster connects every 5 ms. `--only` selects from these parts:
 - saturation, only on request: the longest time between two feeds in ten minutes of full load.
 """
 
-from __future__ import annotations
-
 import argparse
 import ast
 import os

@@ -4,8 +4,6 @@ By default it works on a CIB file. With `--live` it needs root and systemd, and 
 three nodes in namespaces, where each application runs `sleep`. `--counts` selects the sizes.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import subprocess
@@ -20,12 +18,15 @@ from tabulate import tabulate
 
 from pcsx.cib.new_cluster import first_document
 from tests.bench.figures import Figure, median
+lazy from tests.live.cluster import Cluster
+lazy from tests.live.lab import Lab
+lazy from tests.live.systemd import SystemdMachine
 
 GOALS_S: Final = {"unchanged": 1.0, "one value": 2.0}
 """For 100 applications. Ten times as many may take `GROWTH_MAX` times as long."""
 GROWTH_MAX: Final = 12
 
-Apply = Callable[[str], object]
+type Apply = Callable[[str], object]
 """Applies the file with this text."""
 
 
@@ -58,10 +59,6 @@ def _on_a_file() -> Iterator[Apply]:
 
 @contextmanager
 def _in_a_cluster() -> Iterator[Apply]:
-    from tests.live.cluster import Cluster
-    from tests.live.lab import Lab
-    from tests.live.systemd import SystemdMachine
-
     with Lab(3, SystemdMachine) as lab:
         cluster = Cluster(lab)
         cluster.form()

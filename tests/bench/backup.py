@@ -7,8 +7,6 @@ alone and tar each read once. For the rate of commits beside 0.7.0, see `tests.b
 With `--only-pause`, the data is written once, so only the first run has to read it.
 """
 
-from __future__ import annotations
-
 import argparse
 import shlex
 import time

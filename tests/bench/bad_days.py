@@ -8,8 +8,6 @@ an unrelated resource. In `fault`, the address cannot start on any node for 6 s.
 1 if a goal is missed.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 import time

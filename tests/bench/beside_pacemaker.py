@@ -6,8 +6,6 @@ The cluster has 16 nodes and 200 resources. The move is the 20th newest of 4,000
 With `large`, it only measures one `status --check` for 32 nodes and 1,000 resources.
 """
 
-from __future__ import annotations
-
 import bz2
 import resource
 import subprocess

@@ -4,8 +4,6 @@ The cost is the processor time of a node's checker, and the increase in that of 
 agents that the daemon runs are left out: nginx's own monitor varies by more than the checks cost.
 """
 
-from __future__ import annotations
-
 import sys
 import time
 from pathlib import Path

@@ -5,8 +5,6 @@ side) it needs root and Pacemaker. Ours is the package as it is once installed, 
 Medians, and ratios to the peer; commands take turns, so that both meet the same noise.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

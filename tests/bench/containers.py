@@ -6,8 +6,6 @@ outside the cluster gets an answer again, and the downtime from the last answer 
 Run it on an idle machine. Each move starts several processes, which a busy one slows unevenly.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import sys

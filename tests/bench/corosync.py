@@ -1,7 +1,5 @@
 """Corosync alone in the peers' lab, and pcsx in its place, for programs of libcpg."""
 
-from __future__ import annotations
-
 import json
 import select
 import shlex

@@ -4,8 +4,6 @@ Three machines with their own kernel run a SQLite program, first without `data=`
 Their disks flush to the host's disk. They have one processor each, and no AES instructions.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import time

@@ -9,8 +9,6 @@ Then a migration fails at once, and is rolled back. Finally, 2 GB are sent to a 
 the heartbeats and the daemons' memory are watched.
 """
 
-from __future__ import annotations
-
 import argparse
 import subprocess
 import sys

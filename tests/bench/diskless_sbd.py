@@ -6,8 +6,6 @@ Debian's package enables sbd on the host, which keeps Pacemaker from starting in
 other tests. Run `systemctl disable sbd` after you install it.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager

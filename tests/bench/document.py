@@ -4,8 +4,6 @@ Read, judged and printed as text within one process, and what the prompt offers 
 each line judged as it is typed. Needs neither root nor a peer.
 """
 
-from __future__ import annotations
-
 import sys
 import time
 from collections.abc import Callable

@@ -6,8 +6,6 @@ Up to 500 they are probed and monitored every 60 s; more of them neither, as the
 taken. Needs root and Pacemaker; without the peers' only our own figures are printed.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess
@@ -17,6 +15,7 @@ from collections.abc import Callable
 from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Any, Final
+lazy import json
 
 from tests.bench.figures import compared, median
 from tests.bench.operation import own_cpu_ms
@@ -31,7 +30,7 @@ OPERATION: Final = "one operation, p50"
 OWN_CPU: Final = "own CPU of the executor, ms an operation"
 BY_HAND: Final = "by hand"
 RECOVERED: Final = "failed monitor → started again"
-Row = tuple[str, list[float], str, list[float], float]
+type Row = tuple[str, list[float], str, list[float], float]
 
 
 def main(count: int) -> None:
@@ -120,8 +119,6 @@ def measured_ours(count: int) -> dict[str, float]:
 
 def _operation(cluster: Cluster) -> float:
     """Return the median time of a start as the daemon saw it, from its own diary."""
-    import json
-
     timing = json.loads(cluster.pcsx("resource timing --json").out)["data"]
     return median([each["p50_ms"] / 1000 for each in timing if each["task"] == "start"])
 

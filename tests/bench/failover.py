@@ -5,8 +5,6 @@ outside; the node that has it loses power, or its cable. Where they are installe
 Pacemaker do the same in the same run, one after the other; what idles stands side by side.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import sys

@@ -8,8 +8,6 @@ the node fell silent; only bundled agents are loaded. Take a device of a test be
 switches nothing.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from statistics import median

@@ -1,7 +1,5 @@
 """Times of whole commands, and the table that compares them."""
 
-from __future__ import annotations
-
 import resource
 import statistics
 import time
@@ -33,7 +31,7 @@ def median(values: Sequence[float]) -> float:
     return statistics.median(values) if values else 0.0
 
 
-Row = tuple[str, Sequence[float], str, Sequence[float], float]
+type Row = tuple[str, Sequence[float], str, Sequence[float], float]
 """What of ours and its values, what of theirs and its values, and the ratio that is the goal or 0.
 """
 

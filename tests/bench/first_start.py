@@ -5,8 +5,6 @@ each has a processor of its own: each step of a brain or heart takes as long as 
 The DC plans with a real worker. A packet takes 0 to 1 ms, a sync of the disk 3 ms.
 """
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import os

@@ -1,7 +1,5 @@
 """What a cluster costs that has nothing to do: memory and processor of each node, beside theirs."""
 
-from __future__ import annotations
-
 import time
 from typing import Any
 

@@ -4,8 +4,6 @@ It needs root. The command of this tree and that of the last commit without the 
 one cluster of three nodes. The goal is at most 0.5 s more for a running resource.
 """
 
-from __future__ import annotations
-
 import compileall
 import os
 import shutil

@@ -8,8 +8,6 @@ Needs root and systemd. An outside client connects every 5 ms, and the API answe
   an hour misses the hourly queries, which are 9 for each node.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import subprocess

@@ -6,8 +6,6 @@ Each version runs its own demo of three nodes, at the same time, so that both me
 The idle cost is the processor time of the daemons, without that of the agents that they run.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

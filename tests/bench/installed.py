@@ -4,8 +4,6 @@ The checkout's environment finds the package by a hook that is run at each start
 that costs is not what commands cost.
 """
 
-from __future__ import annotations
-
 import compileall
 import shutil
 import sys

@@ -4,8 +4,6 @@ Needs root. Five real nodes in namespaces, two programs that take all the CPU th
 and a switch that drops a share of all frames at random: nobody may lose their place.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 import time

@@ -4,8 +4,6 @@ Two nodes in namespaces run a virtual IP and nginx, and have a fence device and 
 the processes of pcsx are counted.
 """
 
-from __future__ import annotations
-
 import contextlib
 import re
 import time

@@ -5,8 +5,6 @@
 - `verifications` compares the copies again and again under writers, and counts the false alarms.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

@@ -4,8 +4,6 @@ Needs root. Three nodes in namespaces have watchdog fencing, and their watchdogs
 tests/machines/test_network_outage.py has real watchdogs, but its machines are many times slower.
 """
 
-from __future__ import annotations
-
 import argparse
 import time
 from statistics import median

@@ -7,8 +7,6 @@ by hand (the same program with the same environment, begun and waited for), in t
 machine slows both alike. CPU is what this process itself used, without the agent's.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import os

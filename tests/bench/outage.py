@@ -7,8 +7,6 @@ clusters use the same agent, `fence_bmc.py`. A case that is named several times 
 `--cipher-suites [CASE]` compares the two cipher suites instead.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import sys

@@ -1,7 +1,5 @@
 """The peers' cluster, and its figures, for benchmarks of both in one run."""
 
-from __future__ import annotations
-
 import json
 import os
 import tempfile

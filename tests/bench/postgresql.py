@@ -10,8 +10,6 @@ time that the daemons and their agents use during the switchover's downtime. Wit
 `--beside no-reader`, pcsx with `read_ip=` runs beside pcsx without it.
 """
 
-from __future__ import annotations
-
 import argparse
 import compileall
 import contextlib

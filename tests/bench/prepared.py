@@ -7,8 +7,6 @@ after it had the time to plan that loss in advance. Then another node follows a 
 an idle time, and once after a change, so that it began to plan when the DC fell silent.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import os
@@ -36,7 +34,7 @@ SILENT_S = 2.0
 """How long a DC has been *suspect* when it is *down*, in the profile *standard*."""
 
 
-Measurement = Callable[[Planner, asyncio.Queue[Any], Situation, int], Awaitable[None]]
+type Measurement = Callable[[Planner, asyncio.Queue[Any], Situation, int], Awaitable[None]]
 
 
 def records_of(cib: Cib) -> tuple[NodeStateRecord, ...]:

@@ -5,8 +5,6 @@
 The default is 500 resources.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 import time

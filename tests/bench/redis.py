@@ -6,8 +6,6 @@ nodes sends batches of writes: to the virtual IP, or to the primary that it asks
 times a second. With `--beside 0.7.0`, that release of pcsx takes Sentinel's place.
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import itertools

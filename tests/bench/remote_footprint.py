@@ -5,8 +5,6 @@ What the cluster nodes cost is measured before and after, so that the difference
 remote nodes. Messages are those that TCP has sent with data.
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import os

@@ -7,8 +7,6 @@ and are asked in the same way. The clock starts with the command or the fault. T
 `pacemaker-remote` excludes `pacemaker`, so its daemon is only unpacked.
 """
 
-from __future__ import annotations
-
 import contextlib
 import io
 import os

@@ -9,8 +9,6 @@ is kept of it; the CPU of the longest turn of the brain's loop; and by how much 
 the heart was late meanwhile. The first line is the plan of a brain that has just taken charge.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import gc
@@ -52,7 +50,7 @@ from tests.ring.network import PSK, ring_of, secret_of
 CPU_GOAL_S: Final = 0.5
 LATE_GOAL_MS: Final = 20
 _CLUSTER: Final = "0" * 32
-Row = tuple[str, float, float, float, int, int]
+type Row = tuple[str, float, float, float, int, int]
 """After what; CPU seconds of brain, worker and longest turn; the heart's ms; actions."""
 
 

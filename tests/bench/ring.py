@@ -7,8 +7,6 @@ is in a view without it; with `--peer corosync` Corosync does the same in the sa
 asserts a time.
 """
 
-from __future__ import annotations
-
 import argparse
 import multiprocessing
 import os
@@ -158,7 +156,7 @@ def _form(nodes: Nodes) -> None:
         client.call(ClusterSetup("bench", wanted), lambda _line: None, timeout_s=60)
 
 
-Work = Callable[[str, int, float, int], list[float]]
+type Work = Callable[[str, int, float, int], list[float]]
 
 
 def _run(work: Work, sockets: Sequence[str], seconds: float, size: int) -> list[list[float]]:

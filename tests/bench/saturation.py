@@ -1,7 +1,5 @@
 """Keep the processors and the disk of a lab's machines saturated, and watch their watchdogs."""
 
-from __future__ import annotations
-
 import os
 import select
 import shlex

@@ -9,8 +9,6 @@ process of a fifth of a second is luck. Large files take the peer minutes: they 
 The byte code is compiled first, as an installed program has it.
 """
 
-from __future__ import annotations
-
 import argparse
 import compileall
 import os

@@ -3,8 +3,6 @@
 sudo python -m tests.bench.standalone dist/pcsx
 """
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import tempfile

@@ -4,8 +4,6 @@ Needs root. Prints the wall time of the installed program in a node's namespaces
 `true` there, and the number of lines on a terminal. Goals: 0.10 s and 12 lines.
 """
 
-from __future__ import annotations
-
 import sys
 import tempfile
 from pathlib import Path

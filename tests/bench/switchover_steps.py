@@ -4,8 +4,6 @@ Needs root. It runs the switchover of `tests.bench.postgresql`, and prints a tim
 calls, of blocked connections, and of what PostgreSQL itself needs. Time 0 is the shutdown request.
 """
 
-from __future__ import annotations
-
 import contextlib
 import re
 import sys

@@ -5,8 +5,6 @@ for the lost node lasts, and of all events by which the others start every resou
 sent or run, and the scheduler's own work is not in it: `tests.bench.replan` measures that.
 """
 
-from __future__ import annotations
-
 import sys
 import time
 

@@ -11,8 +11,6 @@ heartbeat, which is the worst case.
 `--saturated MINUTES` checks instead that *fast* suspects no healthy node on overloaded machines.
 """
 
-from __future__ import annotations
-
 import argparse
 import compileall
 import os
@@ -53,7 +51,7 @@ KEEPALIVED_CONF: Final = """vrrp_instance address {{
     }}
 }}
 """
-Times = dict[str, list[float]]
+type Times = dict[str, list[float]]
 
 
 def _holders(lab: Lab) -> list[Machine]:

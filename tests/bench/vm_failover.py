@@ -6,8 +6,6 @@ the guest's host, which is not the DC, to the guest's new QEMU process. Both clu
 default timers and the same fence agent, whose BMC takes 2 s for each request.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re

@@ -1,7 +1,5 @@
 """Helpers that `test_every_way_in.py` shares with other tests."""
 
-from __future__ import annotations
-
 from pcsx.cib.editable import seal, unseal
 from pcsx.shell.crm.reading import read
 from pcsx.shell.crm.workspace import Workspace

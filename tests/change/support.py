@@ -1,7 +1,5 @@
 """A running cluster in memory, and the ways in which a change can reach it."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Each fault that a command refuses is refused on every other way in, unless it is forced."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.change.every_way_in_support import DEFINE, FAULTS, START, store, with_text

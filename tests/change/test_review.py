@@ -1,7 +1,5 @@
 """What a review preserves, what it cannot know, and for which configuration its verdict holds."""
 
-from __future__ import annotations
-
 from itertools import count
 
 import pytest

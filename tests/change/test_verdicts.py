@@ -3,8 +3,6 @@
 Scripts depend on what is refused, so change a cell only on purpose. A failure prints the new row.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from pathlib import Path
 

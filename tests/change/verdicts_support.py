@@ -1,7 +1,5 @@
 """Helpers that `test_verdicts.py` shares with other tests."""
 
-from __future__ import annotations
-
 from tests.change.every_way_in_support import FAULTS, IP, START, STATEFUL
 from tests.change.ways import Case
 from tests.shell.guest_changes_support import definition

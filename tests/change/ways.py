@@ -1,7 +1,5 @@
 """A running cluster in memory, and every way in which a change can reach it."""
 
-from __future__ import annotations
-
 import io
 import sys
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """One attempt of each kind of check, against servers that the test starts on loopback."""
 
-from __future__ import annotations
-
 import os
 import socket
 import ssl
@@ -9,8 +7,12 @@ import threading
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
+lazy from datetime import UTC, datetime
 
 import pytest
+lazy from cryptography import x509
+lazy from cryptography.hazmat.primitives import hashes, serialization
+lazy from cryptography.hazmat.primitives.asymmetric import ec
 
 from pcsx.checker import attempts
 from pcsx.checker.attempts import attempt_of
@@ -92,12 +94,6 @@ def test_a_certificate_counts_only_with_verify(tmp_path: Path):
 
 
 def server_context(place: Path) -> ssl.SSLContext:
-    from datetime import UTC, datetime
-
-    from cryptography import x509
-    from cryptography.hazmat.primitives import hashes, serialization
-    from cryptography.hazmat.primitives.asymmetric import ec
-
     key = ec.generate_private_key(ec.SECP256R1())
     name = x509.Name.from_rfc4514_string("CN=test")
     times = datetime(2020, 1, 1, tzinfo=UTC), datetime(2021, 1, 1, tzinfo=UTC)

@@ -1,7 +1,5 @@
 """The threads of the checker take turns, and a check that hangs holds up no other."""
 
-from __future__ import annotations
-
 import threading
 from pathlib import Path
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """Evaluating values, dates, rules and attribute sets."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta, timezone
 
 import pytest
@@ -28,6 +26,7 @@ from pcsx.cib.objects.document import Document
 from pcsx.cib.objects.nvpairs import MetaAttributes
 from pcsx.cib.objects.rules import DateSpec, Duration, Rule
 from pcsx.values import INFINITY, TIMER_MS_MAX, parse_duration_ms, parse_score, score_of
+lazy from pcsx.cib.document import Cib
 
 NOON = datetime(2005, 1, 20, 12, 0, tzinfo=UTC)
 
@@ -211,8 +210,6 @@ def test_what_is_known_already_is_kept() -> None:
 
 
 def test_a_block_that_stands_for_another_says_what_that_says() -> None:
-    from pcsx.cib.document import Cib
-
     cib = Cib.from_bytes(
         b'<cib><configuration><rsc_defaults><meta_attributes id="m"><nvpair id="n" name="a" '
         b'value="1"/></meta_attributes></rsc_defaults></configuration></cib>'

@@ -1,7 +1,5 @@
 """A duration that is longer than its timer is stored with a warning."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.shell.support import Shell, shell

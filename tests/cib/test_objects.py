@@ -1,7 +1,5 @@
 """The CIB's elements are read into immutable objects."""
 
-from __future__ import annotations
-
 import pickle
 
 import pytest

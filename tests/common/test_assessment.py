@@ -1,7 +1,5 @@
 """Each rule that rates a standby, the loss of a node and the cluster, on facts written by hand."""
 
-from __future__ import annotations
-
 import json
 from itertools import product
 

@@ -1,7 +1,5 @@
 """Checksums are the same where Python has no BLAKE2 and no MD5 of its own, as on Red Hat."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import subprocess

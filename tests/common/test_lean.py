@@ -1,7 +1,5 @@
 """The classes that are cheap to load behave as Python's own dataclasses do."""
 
-from __future__ import annotations
-
 import copy
 import dataclasses
 import pickle

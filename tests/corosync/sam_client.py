@@ -4,8 +4,6 @@ It needs quorum to start, and has its state in the cmap. Each instance prints it
 the one before has stored.
 """
 
-from __future__ import annotations
-
 import ctypes
 import time
 

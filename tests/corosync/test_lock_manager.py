@@ -1,7 +1,5 @@
 """The programs that start the lock manager (DLM) and notify it of fencing."""
 
-from __future__ import annotations
-
 import io
 import os
 import socket

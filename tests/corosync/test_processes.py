@@ -1,7 +1,5 @@
 """Process groups across bridges see messages and membership changes in one order."""
 
-from __future__ import annotations
-
 from collections import deque
 from random import Random
 

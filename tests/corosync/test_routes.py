@@ -1,7 +1,5 @@
 """The routes that a bridge remembers change nothing that a program can see."""
 
-from __future__ import annotations
-
 import json
 import struct
 from collections import deque

@@ -1,7 +1,5 @@
 """Each event is routed once, to the component that started the operation."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The permissions that ACLs require for each kind of request."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.cib.document import Cib

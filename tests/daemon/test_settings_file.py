@@ -1,7 +1,5 @@
 """pcsx.toml gives the same settings however it was saved, or a message with its name and line."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

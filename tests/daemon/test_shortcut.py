@@ -1,7 +1,5 @@
 """The fast path for group messages changes nothing that a client can see."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """Reading and replacing a service's files."""
 
-from __future__ import annotations
-
 import os
 import pwd
 import stat

@@ -6,8 +6,6 @@ Compared are the configuration after (the order of what has no order aside), the
 output that is JSON. Needs pcs, and the agents that it knows.
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import io

@@ -4,8 +4,6 @@
 that may have led there, and changes a few things (`mutations.py`).
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from typing import Final
@@ -16,7 +14,7 @@ from pcsx.cib.document import Cib
 from tests.fuzz.mutations import mutated
 from tests.pe import small
 
-Feature = Callable[["Draft"], None]
+type Feature = Callable[["Draft"], None]
 
 
 class Draft:

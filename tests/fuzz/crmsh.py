@@ -7,8 +7,6 @@ configuration is printed. Where crmsh prints an ERROR and yet takes a text we ma
 where crmsh cannot read its own text back ours may be another; ours always reads back. Needs crmsh.
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import difflib

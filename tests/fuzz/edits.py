@@ -4,14 +4,12 @@
 configuration or the cluster as a whole.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 
 from lxml import etree
 
-Edit = Callable[[random.Random, etree._Element], frozenset[str] | None]
+type Edit = Callable[[random.Random, etree._Element], frozenset[str] | None]
 
 
 def happen(rng: random.Random, tree: etree._Element) -> frozenset[str] | None:

@@ -1,7 +1,5 @@
 """Helpers that `test_input.py` shares with other tests."""
 
-from __future__ import annotations
-
 NODES = b"""<cib><configuration><nodes><node id="1" uname="node1"/><node id="2" uname="node2"/>
 <node id="3" uname="node3"/></nodes></configuration></cib>"""
 

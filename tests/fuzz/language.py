@@ -1,7 +1,5 @@
 """Random texts in crm's language, over a small world of names, most of them sensible."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from random import Random
 from typing import Final

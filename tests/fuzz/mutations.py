@@ -4,8 +4,6 @@ What cannot be changed in a given document is not offered. Every change keeps th
 that a schema may accept; who compares engines leaves out what the peer refuses.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from copy import deepcopy
@@ -15,7 +13,7 @@ from lxml import etree
 
 from tests.fuzz.peer import OLDER_OPTIONS
 
-Change = Callable[[etree._Element, random.Random], str]
+type Change = Callable[[etree._Element, random.Random], str]
 """Changes a document in place and tells how; an empty text where there is nothing to change."""
 
 _SCORES: Final = ("INFINITY", "-INFINITY", "100", "-100", "0", "5000")

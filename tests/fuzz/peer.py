@@ -4,8 +4,6 @@
 comparing rules, by grade.
 """
 
-from __future__ import annotations
-
 import difflib
 import os
 import re

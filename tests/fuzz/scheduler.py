@@ -10,8 +10,6 @@ golden case itself, the case is right. `docs/internals/scheduler.md` lists these
 puts the ones that are a matter of words aside.
 """
 
-from __future__ import annotations
-
 import argparse
 import random
 import re
@@ -131,7 +129,7 @@ def _histories(
 
 # --- Beside Pacemaker -----------------------------------------------------------------------------
 
-Case = tuple[str, etree._Element, tuple[str, ...]]
+type Case = tuple[str, etree._Element, tuple[str, ...]]
 """What is compared: how to call it, the document, and further options of `simulate`."""
 
 

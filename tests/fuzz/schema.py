@@ -8,8 +8,6 @@ accepts is changed at one place, and both judge it. Told are the kinds of change
 disagree.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 from collections import Counter

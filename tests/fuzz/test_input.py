@@ -1,7 +1,5 @@
 """No input causes a traceback: random pcs and crm commands, and malformed or huge XML."""
 
-from __future__ import annotations
-
 import resource
 from random import Random
 

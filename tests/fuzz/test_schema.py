@@ -1,7 +1,5 @@
 """A short run of `tests.fuzz.schema`, which compares our schema with Pacemaker's."""
 
-from __future__ import annotations
-
 from copy import deepcopy
 from random import Random
 

@@ -1,7 +1,5 @@
 """Random command lines in pcs's words, over a small world of names, most of them sensible."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from random import Random
 

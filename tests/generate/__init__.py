@@ -1,7 +1,5 @@
 """Makes the files that are generated from the program itself: `make generated`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

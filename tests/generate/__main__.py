@@ -1,7 +1,5 @@
 """`python -m tests.generate`: write completions/, man/ and the generated reference anew."""
 
-from __future__ import annotations
-
 from tests.generate import ROOT, write
 
 for path in write():

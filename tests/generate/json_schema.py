@@ -1,7 +1,5 @@
 """The JSON Schema of `pcsx status --json`, from the types and the docstrings of their keys."""
 
-from __future__ import annotations
-
 import ast
 import inspect
 import json
@@ -16,7 +14,7 @@ from pcsx.common.status_model import Status
 from pcsx.shell.base.envelope_model import Envelope
 from pcsx.text.typed_json import keys_of
 
-Schema = dict[str, Any]
+type Schema = dict[str, Any]
 
 _SCALARS = {str: "string", int: "integer", float: "number", bool: "boolean", NoneType: "null"}
 

@@ -4,8 +4,6 @@ A page is a list of roff lines. `pcsx.8` lists all commands, and `pcsx-NOUN.8` d
 them. `pcsx-configure.5`, `pcsx-options.7` and `pcsx-json.7` cover the language, options and JSON.
 """
 
-from __future__ import annotations
-
 import inspect
 import re
 from collections.abc import Iterable, Iterator, Mapping

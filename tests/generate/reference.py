@@ -1,7 +1,5 @@
 """The manual's reference pages in Markdown, from the same sources as the man pages."""
 
-from __future__ import annotations
-
 import inspect
 import re
 import textwrap

@@ -1,7 +1,5 @@
 """MkDocs hooks for the manual's site."""
 
-from __future__ import annotations
-
 import re
 
 

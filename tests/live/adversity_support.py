@@ -1,7 +1,5 @@
 """Helpers that `test_adversity.py` shares with other tests."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import signal

@@ -4,8 +4,6 @@ The BMCs listen outside of the machines, at one address and a port each, and swi
 sockets. Users are admin and viewer, both with the password `secret`.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import signal

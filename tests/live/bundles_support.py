@@ -1,7 +1,5 @@
 """Helpers that `test_bundles.py` shares with other tests."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 from pathlib import Path

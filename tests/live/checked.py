@@ -1,7 +1,5 @@
 """The README's cluster with a second network for the clients, and checks on address and nginx."""
 
-from __future__ import annotations
-
 import time
 from typing import Final
 

@@ -1,7 +1,5 @@
 """A cluster of daemons on the machines of a lab, and what an administrator does with it."""
 
-from __future__ import annotations
-
 import json
 import os
 import sys

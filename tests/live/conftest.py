@@ -1,7 +1,5 @@
 """Live tests need root and network namespaces."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Generator

@@ -1,7 +1,5 @@
 """Helpers that `test_daemon.py` shares with other tests."""
 
-from __future__ import annotations
-
 import re
 import signal
 import subprocess

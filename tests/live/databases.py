@@ -3,8 +3,6 @@
 A *hardened* installation has none of Debian's paths, and the usual restrictions.
 """
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import shlex

@@ -4,8 +4,6 @@ Each machine has a private and a public card, trusts the stand-in's certificate,
 HCLOUD_ENDPOINT. The lab has no route to the internet.
 """
 
-from __future__ import annotations
-
 import re
 import threading
 from contextlib import suppress

@@ -14,8 +14,6 @@ floating IPs 203.0.113.100, 203.0.113.101 and 2001:db8:f::/64. /root/token has a
     requests                the number of requests so far
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import subprocess

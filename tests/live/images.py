@@ -1,7 +1,5 @@
 """A small container image for the live tests: busybox and one agent, without pcsx and Python."""
 
-from __future__ import annotations
-
 import io
 import tarfile
 from pathlib import Path

@@ -16,8 +16,6 @@ Needs root and iproute2, nftables, util-linux. Nothing outside of its namespaces
 of it is gone at the end.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re

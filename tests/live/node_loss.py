@@ -1,7 +1,5 @@
 """Fail a node and bring it back, asserting safety meanwhile. Used by tests and benchmarks."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Debian's Corosync and Pacemaker on the machines of a lab, as their own units."""
 
-from __future__ import annotations
-
 import os
 from typing import Final
 

@@ -1,7 +1,5 @@
 """A cluster whose machines have BMCs, and fence devices that use them."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from contextlib import contextmanager

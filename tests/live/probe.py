@@ -7,8 +7,6 @@ answer to that very number came within 0.5 s. The question by ARP goes to everyb
 machines with one address both answer.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import select

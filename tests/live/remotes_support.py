@@ -1,7 +1,5 @@
 """Helpers that `test_remotes.py` shares with other tests."""
 
-from __future__ import annotations
-
 from tests.live.lab import Machine
 
 

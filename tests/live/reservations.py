@@ -3,8 +3,6 @@
 The file is the device's name with `.json`. It has the key of each machine, and the holder's key.
 """
 
-from __future__ import annotations
-
 import argparse
 import fcntl
 import json

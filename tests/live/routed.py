@@ -15,8 +15,6 @@ source address.
 `routed_shell.py` runs such a lab for use by hand.
 """
 
-from __future__ import annotations
-
 import contextlib
 import enum
 import socket

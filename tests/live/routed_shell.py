@@ -7,8 +7,6 @@ These commands are on its path, and the lab ends with it:
     off n1, on n1           the machine's power
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import subprocess

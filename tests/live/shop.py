@@ -1,7 +1,5 @@
 """A small program for the recipe `app`, on machines with a real systemd."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from tests.live.cluster import SERVICE, Cluster

@@ -3,8 +3,6 @@
 Their root is a throw-away layer over the host's; what must outlive their power is in `/rig`.
 """
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

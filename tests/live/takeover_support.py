@@ -1,7 +1,5 @@
 """Helpers that `test_takeover.py` shares with other tests."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

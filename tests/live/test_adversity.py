@@ -3,8 +3,6 @@
 Fenced machines boot again, as real ones do.
 """
 
-from __future__ import annotations
-
 import random
 import signal
 import time
@@ -18,7 +16,7 @@ from tests.live.lab import Lab, Machine, until
 
 pytestmark = pytest.mark.live
 
-Figure = Callable[[str, str, float | str], None]
+type Figure = Callable[[str, str, float | str], None]
 
 
 @pytest.fixture(scope="module")

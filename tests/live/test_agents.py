@@ -1,7 +1,5 @@
 """Every installed agent returns its metadata, and a misbehaving agent does no harm."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections.abc import Callable

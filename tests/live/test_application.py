@@ -1,7 +1,5 @@
 """The recipe `app` on two machines with a real systemd. Each test builds on the one before."""
 
-from __future__ import annotations
-
 import ast
 import shlex
 from collections.abc import Iterator

@@ -3,8 +3,6 @@
 Each test builds on the one before. Those with a volume are in tests/machines/test_backups.py.
 """
 
-from __future__ import annotations
-
 import json
 import shlex
 import signal

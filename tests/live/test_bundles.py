@@ -1,7 +1,5 @@
 """Three cluster nodes with a bundle: an image without pcsx and Python, and a service inside."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -21,7 +19,7 @@ pytestmark = [
     ),
 ]
 
-Figure = Callable[[str, str, float | str], None]
+type Figure = Callable[[str, str, float | str], None]
 WITH = "a bundle of 3 replicas"
 
 

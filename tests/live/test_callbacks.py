@@ -1,7 +1,5 @@
 """The tools that agents call give the same output as Pacemaker's, compared with a real cluster."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Final

@@ -1,7 +1,5 @@
 """Real certbot and nginx, with Pebble as the lab's own CA. Each test builds on the one before."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from collections.abc import Iterator

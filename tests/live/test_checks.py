@@ -1,7 +1,5 @@
 """Checks with real nginx: a frozen server, a pulled cable, a dead gateway, an older node."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """Programs of Debian's own libcpg on three nodes, when one of them or its bridge is killed."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

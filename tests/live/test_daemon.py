@@ -1,7 +1,5 @@
 """Daemons that are stopped, that crash, and that are all killed in the middle of writes."""
 
-from __future__ import annotations
-
 import random
 import signal
 import subprocess

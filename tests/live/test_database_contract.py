@@ -1,7 +1,5 @@
 """What every database recipe promises to its clients. Add a lesson here, and all must pass it."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.live.cluster import SERVICE

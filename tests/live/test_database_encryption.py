@@ -1,7 +1,5 @@
 """One command encrypts the replication of a database that is serving clients."""
 
-from __future__ import annotations
-
 import itertools
 import shutil
 import subprocess

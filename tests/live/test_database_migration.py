@@ -4,8 +4,6 @@ The machines have no systemd, so signals stand in for `systemctl`. `-s` shows th
 `PCSX_TEST_PGBENCH_SCALE=69` gives PostgreSQL 1 GB of data.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 from contextlib import nullcontext

@@ -3,8 +3,6 @@
 One machine runs the agents directly, with files in place of a cluster.
 """
 
-from __future__ import annotations
-
 import json
 import shlex
 import sys

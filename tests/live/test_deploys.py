@@ -1,7 +1,5 @@
 """Deploys to two machines with a real systemd. Each test builds on the one before."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from collections.abc import Iterator

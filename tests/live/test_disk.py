@@ -1,7 +1,5 @@
 """With a full disk on one node, the cluster keeps running, and the node reports it and recovers."""
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Two cluster nodes with Docker's engine, and bundles as guides configure them."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Iterator
 

@@ -3,8 +3,6 @@
 The address is asked every 10 ms from outside, by ICMP and by ARP, and looked for in every machine.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator
 
@@ -16,7 +14,7 @@ from tests.live.node_loss import come_back, lose
 
 pytestmark = pytest.mark.live
 
-Figure = Callable[[str, str, float | str], None]
+type Figure = Callable[[str, str, float | str], None]
 SETTINGS = [(3, "standard"), (5, "fast")]
 
 

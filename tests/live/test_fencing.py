@@ -1,7 +1,5 @@
 """Fencing through BMCs that work, lie, hang or refuse: a node counts as off only with proof."""
 
-from __future__ import annotations
-
 import json
 import re
 import time

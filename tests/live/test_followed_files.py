@@ -1,7 +1,5 @@
 """A service's files follow it, on machines with a real systemd. Each test builds on the last."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """Three cluster nodes that run a machine as a resource, which is a guest node: its whole life."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -14,7 +12,7 @@ from tests.live.remotes_support import pids
 
 pytestmark = pytest.mark.live
 
-Figure = Callable[[str, str, float | str], None]
+type Figure = Callable[[str, str, float | str], None]
 WITH = "3 nodes and a guest node"
 
 

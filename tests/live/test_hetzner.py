@@ -1,7 +1,5 @@
 """Clusters whose power and addresses the stand-in for Hetzner Cloud controls."""
 
-from __future__ import annotations
-
 import json
 from contextlib import contextmanager
 

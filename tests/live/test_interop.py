@@ -1,7 +1,5 @@
 """Pacemaker's own tools accept our CIB, and see the same state in it as `pcsx status`."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from collections.abc import Iterator

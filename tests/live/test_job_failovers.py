@@ -4,8 +4,6 @@ The job writes its own log, which outlives its machine's power. That is compared
 the cluster has reported as missed or cut short.
 """
 
-from __future__ import annotations
-
 import random
 import time
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Scheduled jobs on two machines with a real systemd. Each test builds on the one before."""
 
-from __future__ import annotations
-
 import json
 import sys
 import time

@@ -1,7 +1,5 @@
 """The manual's change-over from a real keepalived, and its way back, run from the page's text."""
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Iterator

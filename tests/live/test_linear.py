@@ -4,8 +4,6 @@ Each change is a compare-and-set of a property, from what its client has just re
 ones. The checker is the simulator's: `tests/sim/linear.py`.
 """
 
-from __future__ import annotations
-
 import random
 import signal
 import threading
@@ -89,7 +87,7 @@ class Clients:
                 old = property_of(cib, key)
                 self._note(Read(key, began, time.monotonic(), old))
                 self._set(client, cib, key, old, new)
-        except (PcsxError, OSError):
+        except PcsxError, OSError:
             return  # nothing was asked for
 
     def _set(self, client: Client, cib: Cib, key: str, old: str | None, new: str) -> None:

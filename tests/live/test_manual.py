@@ -1,7 +1,5 @@
 """The manual's commands suit the agents of Debian's packages, with the parameters they require."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """A machine gets another address while its daemon runs, and is taken back under it."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.live.cluster import Cluster

@@ -4,8 +4,6 @@ The panic itself is acted: the whole daemon is killed at once, so that nobody se
 script of `contrib/kdump` is run where a crash kernel would run it.
 """
 
-from __future__ import annotations
-
 import json
 import math
 import signal

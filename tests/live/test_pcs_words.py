@@ -4,8 +4,6 @@ Where pcs does it we do the same to the document and say the same; where it refu
 for what is named here: what we can do on a file too, and what we take where pcs knows no better.
 """
 
-from __future__ import annotations
-
 import json
 import shlex
 import shutil

@@ -1,7 +1,5 @@
 """With real nginx: a configuration that is broken on the other nodes is in the status."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.live.cluster import NGINX, SERVICE, Cluster

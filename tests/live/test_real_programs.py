@@ -2,8 +2,6 @@
 without are neither refused nor held. Each test builds on the one before.
 """
 
-from __future__ import annotations
-
 import shlex
 import time
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """A former PostgreSQL primary refuses connections to a virtual IP that it has given up."""
 
-from __future__ import annotations
-
 import sys
 
 import pytest

@@ -1,7 +1,5 @@
 """Three cluster nodes and two remote nodes: added, moved, cut off, lost, and stopped in order."""
 
-from __future__ import annotations
-
 import shutil
 import time
 from collections.abc import Callable, Iterator
@@ -16,7 +14,7 @@ from tests.live.remotes_support import pids
 
 pytestmark = pytest.mark.live
 
-Figure = Callable[[str, str, float | str], None]
+type Figure = Callable[[str, str, float | str], None]
 WITH = "3 nodes and 2 remote nodes"
 
 

@@ -4,8 +4,6 @@ An application and PostgreSQL are reached in all three ways at once. Each test b
 before.
 """
 
-from __future__ import annotations
-
 import ast
 import re
 import shlex

@@ -1,7 +1,5 @@
 """After a two-node split without fencing, the copy that still has its link keeps the clients."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.live.cluster import SERVICE, Cluster

@@ -3,8 +3,6 @@
 What these do must change nothing at all: no view, no fencing, no service that moves.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re
@@ -26,7 +24,7 @@ from tests.sim.cluster import set_property
 
 pytestmark = pytest.mark.live
 
-Figure = Callable[[str, str, float | str], None]
+type Figure = Callable[[str, str, float | str], None]
 
 
 @pytest.fixture(scope="module")

@@ -1,7 +1,5 @@
 """Setup and reachability on the routed networks of rented machines."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Replicated databases with stock resource agents are promoted, fail over and rejoin."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """With stock agents and servers, no realistic fault of a standby counts as checked or tested."""
 
-from __future__ import annotations
-
 import shutil
 from typing import NamedTuple
 

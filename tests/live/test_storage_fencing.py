@@ -1,7 +1,5 @@
 """Debian's `fence_scsi` and `fence_mpath` shut a lost node out of a disk, and let it in again."""
 
-from __future__ import annotations
-
 import fcntl
 import json
 import os

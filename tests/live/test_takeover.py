@@ -1,7 +1,5 @@
 """`pcsx cluster takeover`: a running Pacemaker cluster becomes ours, and its services run on."""
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Iterator

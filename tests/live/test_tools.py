@@ -1,7 +1,5 @@
 """On a running cluster, the tools give what Pacemaker's give, or `tools/calls.py` says why not."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 
@@ -19,7 +17,7 @@ pytestmark = pytest.mark.live
 RESOURCES = """<resources><primitive id="d" class="ocf" provider="pacemaker" type="Dummy">
 <operations><op id="d-m" name="monitor" interval="10s"/></operations></primitive></resources>"""
 ON_N1 = '<rsc_location id="l" rsc="d" node="n1" score="50"/>'
-Run = Callable[[str], tuple[int, str]]
+type Run = Callable[[str], tuple[int, str]]
 
 
 def results_of(run: Run) -> list[dict[str, object]]:

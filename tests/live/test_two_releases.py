@@ -1,7 +1,5 @@
 """Nodes of the released version and of this one deliver the same messages to a group."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Units of a real systemd under the cluster: started, stopped by hand, failing, and hanging."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

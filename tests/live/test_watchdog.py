@@ -3,8 +3,6 @@
 `test_watchdog_drivers.py` has the kernel's own watchdogs.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

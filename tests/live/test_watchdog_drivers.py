@@ -3,8 +3,6 @@
 Each script ends by hanging the brain. Feeding ends within half of the timeout after that.
 """
 
-from __future__ import annotations
-
 import re
 import shutil
 

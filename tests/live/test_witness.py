@@ -1,7 +1,5 @@
 """A two-node cluster with a witness is partitioned, with each way of reaching the witness."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Callable, Iterator
@@ -14,7 +12,7 @@ from tests.live.witness_support import pair_with_witness, witness_command
 
 pytestmark = pytest.mark.live
 
-Figure = Callable[[str, str, float | str], None]
+type Figure = Callable[[str, str, float | str], None]
 
 
 @pytest.fixture(scope="module")

@@ -8,8 +8,6 @@
 Runs in the namespace of the switch (the last one: of any host) as root. Prints how many it sent.
 """
 
-from __future__ import annotations
-
 import random
 import socket
 import struct

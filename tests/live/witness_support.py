@@ -1,7 +1,5 @@
 """Form a two-node cluster with a witness in a lab of three machines."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 

@@ -1,7 +1,5 @@
 """Real daemons on loopback addresses, without root; each test has its own and leaves none."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """Helpers that `test_mixed_failures.py` shares with other tests."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

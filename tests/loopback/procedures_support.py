@@ -1,7 +1,5 @@
 """Helpers that `test_procedures.py` shares with other tests."""
 
-from __future__ import annotations
-
 import shlex
 
 from tests.loopback.conftest import Daemons

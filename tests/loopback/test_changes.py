@@ -1,7 +1,5 @@
 """Changes on real daemons: unconfirmed changes across a leader change, and permissions."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import pwd

@@ -1,7 +1,5 @@
 """Checks on real daemons: when a miss counts as a failure of the service, and when it does not."""
 
-from __future__ import annotations
-
 import os
 import signal
 from collections.abc import Iterator

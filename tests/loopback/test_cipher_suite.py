@@ -1,7 +1,5 @@
 """A cluster is upgraded, changes its cipher suite, and goes on in FIPS mode."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The client's connection to a daemon: concurrent requests, and replies that are read ahead."""
 
-from __future__ import annotations
-
 import socket
 from pathlib import Path
 

@@ -1,15 +1,15 @@
 """A cluster of real daemons is set up, used from any node, killed, and recovers."""
 
-from __future__ import annotations
-
 import os
 import re
 import signal
 import threading
+lazy import socket
 
 from pcsx.client import Client
 from pcsx.errors import PcsxError
 from tests.loopback.conftest import Daemons
+lazy from pcsx.protocol import GetStatus
 
 
 def test_any_node_answers_and_takes_changes(cluster: Daemons):
@@ -91,8 +91,6 @@ def test_a_socket_where_nobody_listens_is_reported_plainly(daemons: Daemons):
 
 
 def test_garbage_on_the_local_socket_harms_nobody(cluster: Daemons):
-    import socket
-
     for data in (b"\0" * 64, b"\xff" * 4096, b"{}\n", b'{"do":"nothing"}\n', b"GET / HTTP/1.1\n\n"):
         with socket.socket(socket.AF_UNIX) as client:
             client.connect(cluster["n1"].socket)
@@ -101,8 +99,6 @@ def test_garbage_on_the_local_socket_harms_nobody(cluster: Daemons):
 
 
 def test_the_client_of_python_reads_and_waits(cluster: Daemons):
-    from pcsx.protocol import GetStatus
-
     answer = Client(cluster["n2"].socket).call(GetStatus())
     assert answer["cluster"]["quorate"]
     try:

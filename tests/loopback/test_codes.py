@@ -1,7 +1,5 @@
 """`cluster setup` without a key: people at three terminals compare codes."""
 
-from __future__ import annotations
-
 import os
 import pty
 import select

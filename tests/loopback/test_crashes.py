@@ -1,7 +1,5 @@
 """A crashed daemon restarts automatically and reports the cause. A crash loop keeps it down."""
 
-from __future__ import annotations
-
 import json
 import os
 import sys

@@ -1,7 +1,5 @@
 """A single daemon: where its settings come from, how it notifies systemd, and how it exits."""
 
-from __future__ import annotations
-
 import os
 import signal
 import socket

@@ -1,7 +1,5 @@
 """`pcsx demo`: it shows what it promises, and leaves nothing behind however it ends."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -1,7 +1,5 @@
 """Real daemons send messages of groups from brain to brain, whatever becomes of their links."""
 
-from __future__ import annotations
-
 import time
 
 import pytest

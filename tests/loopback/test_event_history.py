@@ -1,7 +1,5 @@
 """With real daemons: the loss of the DC in history, mail, webhook and `/runs/ID`."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """Nodes leave and come back by commands typed on any node, and no single command ends a cluster."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

@@ -1,7 +1,5 @@
 """With real daemons and a stand-in for libvirt: what commands do when a live migration fails."""
 
-from __future__ import annotations
-
 import shlex
 
 import pytest

@@ -4,8 +4,6 @@ Three real daemons of the last release run the services on n2. Then either n2 or
 are upgraded, so that n2 and the DC always run different releases.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """Failover readiness, drills and rolling updates in a cluster with nodes of the last release."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

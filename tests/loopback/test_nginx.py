@@ -1,7 +1,5 @@
 """With real daemons, nginx and its stock agent: the default operations keep nginx running."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from pathlib import Path

@@ -1,7 +1,5 @@
 """With real daemons: drills and rolling updates, and what happens when they are disturbed."""
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

@@ -1,7 +1,5 @@
 """Real daemons: silent faults get their line, and a configuration is checked before its commit."""
 
-from __future__ import annotations
-
 import shutil
 
 import pytest

@@ -1,7 +1,5 @@
 """Real daemons: a recipe asks every node before it changes, and waits for its service."""
 
-from __future__ import annotations
-
 import os
 
 import pytest

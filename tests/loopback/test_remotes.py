@@ -1,7 +1,5 @@
 """A waiting machine becomes a remote node at once, and waits to join again once it is removed."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Real daemons recover after most voters are lost for good, and after an offline node's removal."""
 
-from __future__ import annotations
-
 import re
 import time
 

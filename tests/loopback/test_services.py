@@ -1,7 +1,5 @@
 """The commands of the ring's services on real daemons: normal use, JSON output, and misuse."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal
@@ -107,7 +105,7 @@ def has_ipv6() -> bool:
     return True
 
 
-RunPcsx = Callable[..., tuple[int, str, str]]
+type RunPcsx = Callable[..., tuple[int, str, str]]
 
 
 @pytest.fixture

@@ -1,7 +1,5 @@
 """`cluster setup` between real daemons reports each reason to refuse, and then changes nothing."""
 
-from __future__ import annotations
-
 import os
 import signal
 import socket

@@ -1,7 +1,5 @@
 """What released versions stored on disk opens whole with this one."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Temporary changes and timers with real processes, under a DC of each release."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

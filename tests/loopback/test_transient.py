@@ -1,7 +1,5 @@
 """Commands that change what a node has until it restarts."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx import cli

@@ -3,8 +3,6 @@
 Nothing that was typed is lost, and the plan that was shown last is what the agents then do.
 """
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from random import Random

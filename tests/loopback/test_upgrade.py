@@ -1,7 +1,5 @@
 """A cluster of the last release, with a witness and a remote node, is upgraded as it runs."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

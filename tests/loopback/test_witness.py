@@ -1,7 +1,5 @@
 """Two real daemons and a real witness: the survivor goes on, by the witness's vote."""
 
-from __future__ import annotations
-
 import json
 import socket
 import time

@@ -1,7 +1,5 @@
 """Commands of pcs and crm on real daemons: tickets, reports, and those that pcsx does not need."""
 
-from __future__ import annotations
-
 import tarfile
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Helpers that `test_two_shells.py` shares with other tests."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

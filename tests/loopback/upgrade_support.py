@@ -1,7 +1,5 @@
 """Helpers that `test_upgrade.py` shares with other tests."""
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Iterator

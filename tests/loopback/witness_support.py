@@ -1,7 +1,5 @@
 """Helpers that `test_witness.py` shares with other tests."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import time

@@ -5,8 +5,6 @@ write that was acknowledged before it began. As a control, restic also reads SQL
 without a snapshot, which must give a bad backup.
 """
 
-from __future__ import annotations
-
 import argparse
 from typing import Final, NamedTuple
 

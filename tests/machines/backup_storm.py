@@ -5,8 +5,6 @@ must come back with data that fits its program, from one moment. Each acknowledg
 live, unless the operation was meant to set it aside; then it must be kept on the volume.
 """
 
-from __future__ import annotations
-
 import argparse
 import itertools
 import math

@@ -4,8 +4,6 @@ The shop writes each order to SQLite, and then to a log in its other directory. 
 differ by more than the orders in progress are a mixture of two moments.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import shlex

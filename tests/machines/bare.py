@@ -1,7 +1,5 @@
 """Machines that run this checkout as it is, with the lock manager and a disk that all share."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

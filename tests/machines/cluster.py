@@ -1,7 +1,5 @@
 """A cluster on the machines, made by the manual's commands, and what its administrator sees."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import re

@@ -1,7 +1,5 @@
 """The cluster that the tests of this directory share."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import shutil

@@ -7,8 +7,6 @@ Light machines share this machine's kernel. They start in seconds, but have no D
 To work with a cluster by hand, see `python -m tests.machines.container_support --help`.
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import os

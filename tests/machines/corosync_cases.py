@@ -9,8 +9,6 @@ The values of a single node are in `corosync_one.txt`. `… corosync_cases recor
 one machine, and writes them anew.
 """
 
-from __future__ import annotations
-
 import difflib
 import importlib.util
 import re

@@ -5,8 +5,6 @@ stored definition must agree. Each migration is logged outside the machines, and
 most. If it did not end, the status must have said so.
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import json

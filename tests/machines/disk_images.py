@@ -1,7 +1,5 @@
 """Disk images of Debian with pcsx installed, and this checkout's code to lay over them."""
 
-from __future__ import annotations
-
 import fcntl
 import filecmp
 import os

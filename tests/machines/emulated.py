@@ -4,8 +4,6 @@ The machine has no network card, and takes commands through a serial port. Its c
 instructions, so a busy host makes it slower but causes no timeouts inside.
 """
 
-from __future__ import annotations
-
 import contextlib
 import shutil
 import socket

@@ -4,8 +4,6 @@ Their clocks follow the host's, because leases assume that clocks run at the sam
 KVM, they therefore need an otherwise idle host. They touch neither its network nor its watchdog.
 """
 
-from __future__ import annotations
-
 import contextlib
 import shutil
 import socket

@@ -9,8 +9,6 @@ These lines also have an effect:
     reboot  stop answering, and reboot 10 s later
 """
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 from typing import Final

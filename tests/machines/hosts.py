@@ -17,8 +17,6 @@ Each host has the bridge br0, and all share /shared. The stand-in's state is in 
 PCSX_TEST_HOSTS names the set of hosts, so that several can exist.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re

@@ -1,7 +1,5 @@
 """The roots of the Debian machines. Each is made once, and kept below /var/tmp."""
 
-from __future__ import annotations
-
 import fcntl
 import hashlib
 import os

@@ -1,7 +1,5 @@
 """A SQLite program whose data is on a volume, and a client that knows what it has acknowledged."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import re

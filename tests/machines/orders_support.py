@@ -1,7 +1,5 @@
 """A client of the shop in a stack, and the wait for the mirror of its data."""
 
-from __future__ import annotations
-
 import contextlib
 import re
 

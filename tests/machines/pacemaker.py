@@ -1,7 +1,5 @@
 """Debian's Corosync and Pacemaker on three machines, which have this checkout as `pcsx`."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -5,8 +5,6 @@ as `n2` or `n2_n3`. A command is one line, a line that goes on after a backslash
 that ends with `EOF`.
 """
 
-from __future__ import annotations
-
 import contextlib
 import re
 import threading

@@ -1,7 +1,5 @@
 """DRBD between n1 and n2 as an administrator configures it, without pcsx."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import Enum
 from typing import Final

@@ -1,7 +1,5 @@
 """Helpers that `test_playbook.py` shares with other tests."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -1,7 +1,5 @@
 """PostgreSQL by its page of the manual, and a client that knows which rows were acknowledged."""
 
-from __future__ import annotations
-
 import contextlib
 import subprocess
 import threading

@@ -1,7 +1,5 @@
 """Helpers that `test_postgresql.py` shares with other tests."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from pathlib import Path

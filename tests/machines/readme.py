@@ -1,7 +1,5 @@
 """The commands of README.md and of the manual, as an administrator would copy them."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Final

@@ -3,8 +3,6 @@
 The shop serves /version. It counts the requests for /cgi-bin/order in a file below /data.
 """
 
-from __future__ import annotations
-
 import contextlib
 import gzip
 import hashlib

@@ -1,7 +1,5 @@
 """The Debian packages of earlier releases."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from tempfile import TemporaryDirectory
 

@@ -23,8 +23,6 @@ Pacemaker. `packages="postgresql"` adds packages, whose services are not enabled
 With PCSX_TEST_KEEP=1 the machines stay on at the end, and the next tests use them as they are.
 """
 
-from __future__ import annotations
-
 import contextlib
 import ctypes
 import fcntl

@@ -1,7 +1,5 @@
 """Our rpm for the test machines. Debian 13 has the Python of SLES 16, so that package runs."""
 
-from __future__ import annotations
-
 import shutil
 import sys
 import tempfile

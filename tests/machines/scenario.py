@@ -1,7 +1,5 @@
 """Faults and reboots of machines, while a client uses the web service."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable, Iterator

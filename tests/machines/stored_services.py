@@ -4,8 +4,6 @@
 witness, cuts their power, and writes tests/stored/agents-N.tar.xz. It needs root.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import re

@@ -1,7 +1,5 @@
 """Backups, restores and failed deploys of a shop on a volume. The tests run in this order."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

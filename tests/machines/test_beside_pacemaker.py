@@ -4,8 +4,6 @@ Two scenarios run by default, and all of them with PCSX_TEST_SCENARIOS=all. Debi
 3.0, and with PCSX_TEST_DEBIAN=12 it is 2.1.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """A Compose stack with a database keeps its data and runs once, with Docker and with Podman."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.machines import pages

@@ -1,7 +1,5 @@
 """Corosync's own tools on one and two machines; `test_locks.py` has them on three."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.machines import corosync_cases

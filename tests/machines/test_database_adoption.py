@@ -1,7 +1,5 @@
 """Databases that Debian's systemd units run are adopted, handed back and released."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """A stack from a registry is deployed from one node, and follows to a machine that joins blank."""
 
-from __future__ import annotations
-
 import copy
 
 import pytest

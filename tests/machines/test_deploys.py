@@ -3,8 +3,6 @@
 The tests share one cluster, and run in this order.
 """
 
-from __future__ import annotations
-
 import contextlib
 import shlex
 from collections.abc import Iterator

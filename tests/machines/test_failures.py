@@ -1,7 +1,5 @@
 """A web service and a database survive the loss of machines, cables and daemons."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 

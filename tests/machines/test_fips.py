@@ -1,7 +1,5 @@
 """Machines that have only OpenSSL's FIPS provider form a cluster, fence, and fail over."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Iterator
 from pathlib import Path

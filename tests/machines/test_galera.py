@@ -3,8 +3,6 @@
 The client runs on n4, which joins the cluster only in the last test.
 """
 
-from __future__ import annotations
-
 import contextlib
 import re
 import time

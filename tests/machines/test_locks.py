@@ -1,7 +1,5 @@
 """File systems that three machines write to, kept whole by the lock manager when one is lost."""
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """`pcsx logs` reads the journals of other nodes, with real systemd and a stock agent."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

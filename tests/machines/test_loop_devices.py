@@ -4,8 +4,6 @@ The feared deadlock is that writing a page back needs memory, which only writing
 free. Each node is the primary of one mirror, so each also needs the other to find memory.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor

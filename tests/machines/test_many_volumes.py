@@ -3,8 +3,6 @@
 The tests share one cluster, and run in order.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from typing import Final

@@ -1,7 +1,5 @@
 """The filter on a mirror's port, with DRBD on Debian's kernel. User-mode Linux has no nftables."""
 
-from __future__ import annotations
-
 import shutil
 
 import pytest

@@ -7,8 +7,6 @@ A kill must end within 1.75 s. Three of these machines on two slow cores need 0.
 PostgreSQL, mostly to fork, so on such a host a watchdog sometimes resets a replica.
 """
 
-from __future__ import annotations
-
 import contextlib
 import time
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """The collection's playbook takes blank machines to a fenced service, and replaces a lost one."""
 
-from __future__ import annotations
-
 import shutil
 import time
 from collections.abc import Callable, Iterator

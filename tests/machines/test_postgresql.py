@@ -1,7 +1,5 @@
 """The page on PostgreSQL, with a client that writes, through moves, power cuts and lost disks."""
 
-from __future__ import annotations
-
 import re
 import shlex
 import time

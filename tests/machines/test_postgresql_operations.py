@@ -4,8 +4,6 @@ One cluster adopts a running PostgreSQL 15, and is upgraded to 17 by the manual 
 test. The agent's own tests cover the other differences between versions (`.ci/postgresql`).
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The page on PostgreSQL's failover: kept data, a new copy, and a forced promotion."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.machines.postgresql import PATIENCE_S, Database, Writer

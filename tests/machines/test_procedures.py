@@ -3,8 +3,6 @@
 PCSX_TEST_CALM_MINUTES extends the two minutes in which a sound cluster must show no warning.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import time

@@ -1,7 +1,5 @@
 """The manual's commands create a cluster without DNS, and no node's address is typed."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The page on Redis, with a client that writes, through a move, a crash and power cuts."""
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Iterator

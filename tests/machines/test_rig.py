@@ -1,7 +1,5 @@
 """The machines end with their test, and their disks behave as real ones do at a power cut."""
 
-from __future__ import annotations
-
 import contextlib
 import subprocess
 from pathlib import Path

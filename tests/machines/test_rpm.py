@@ -1,7 +1,5 @@
 """The rpm is installed, upgraded and removed by rpm, dnf and zypper on a machine with systemd."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Iterator
 from pathlib import Path

@@ -3,8 +3,6 @@
 The tests run in their order. The machines' watchdog is `softdog`, which cannot be disarmed.
 """
 
-from __future__ import annotations
-
 import shutil
 import time
 from collections.abc import Iterator

@@ -4,8 +4,6 @@ The machine is Debian 13 in qemu. It boots with each policy in `$PCSX_TEST_DATA/
 Debian's own policy, which has no cluster domain and gets a stand-in.
 """
 
-from __future__ import annotations
-
 import re
 import shutil
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The pages on Apache, HAProxy and the agent pgsql, with clients, moves and power cuts."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from functools import partial

@@ -1,7 +1,5 @@
 """Deploys of Compose stacks from one node, with the real engines and a real registry."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.machines.container_support import container_cluster

@@ -1,7 +1,5 @@
 """What pcsx assumes about Docker, Podman and their Compose, tried on the real programs."""
 
-from __future__ import annotations
-
 import contextlib
 
 import pytest

@@ -1,7 +1,5 @@
 """The standalone binary on machines that have neither Python nor resource agents."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterator
 from pathlib import Path

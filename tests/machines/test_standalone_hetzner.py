@@ -1,7 +1,5 @@
 """The standalone binary alone fences nodes and moves addresses on the Hetzner Cloud stand-in."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -3,8 +3,6 @@
 The binary has a Python of its own, which lacks some functions of Debian's.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """This version takes over the services of each release from what that has left on the disks."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The steps that a takeover's dry run prints lead to a cluster that still fails over."""
 
-from __future__ import annotations
-
 import os
 import re
 

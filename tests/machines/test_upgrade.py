@@ -1,7 +1,5 @@
 """Machines get an earlier release by the README, are upgraded under load, and lose power."""
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Iterator

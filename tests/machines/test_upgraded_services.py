@@ -3,8 +3,6 @@
 Each test builds on the one before.
 """
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import threading

@@ -3,8 +3,6 @@
 The tests share one cluster with a program, a stack and a job, and run in this order.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

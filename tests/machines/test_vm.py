@@ -3,8 +3,6 @@
 The tests share one cluster and run in order. Its guests run under software emulation.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The mirror's traffic is encrypted and authenticated, or dropped. The tests share one cluster."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterator

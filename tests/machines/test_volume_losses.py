@@ -1,7 +1,5 @@
 """A volume loses no write because of a missing fsync, or of `force-new`. The tests run in order."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 

@@ -3,8 +3,6 @@
 The two nodes with a witness talk to each other over IPv6.
 """
 
-from __future__ import annotations
-
 import contextlib
 import time
 from collections.abc import Iterator

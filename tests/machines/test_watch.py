@@ -1,7 +1,5 @@
 """The scenarios' checker detects a service that ran twice. These tests need no machines."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from tests.machines.rig import Machines

@@ -3,8 +3,6 @@
 The tests share one cluster. Each machine's journal is the file `consoleN` in pytest's directory.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import shutil

@@ -3,8 +3,6 @@
 The tests share one cluster and run in order.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Awaitable, Callable, Iterator
@@ -29,7 +27,7 @@ pcsx recipe app backup schedule=@yearly command='test -e /run/works # CANARY' --
 pcsx resource create db ocf:heartbeat:Stateful promotable --wait=120
 pcsx resource move shop n1
 """
-Story = Callable[[Browser], Awaitable[None]]
+type Story = Callable[[Browser], Awaitable[None]]
 
 
 class WebSite:

@@ -11,8 +11,6 @@ the machines of the last one. On new machines, the first fault strikes the volum
 `--sabotage` proves the judge: it breaks the machines' copy of the code, and writes must be lost.
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import os

@@ -9,8 +9,6 @@ disk, /dev/ubdb. Its journal is the file `console` in `machines.folder(NODE)`.
 To work with such a cluster by hand, see `python -m tests.machines.volume_support --help`.
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import copy

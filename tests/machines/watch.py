@@ -1,7 +1,5 @@
 """Judges a scenario: how long a service was away, and whether it ever ran on two machines."""
 
-from __future__ import annotations
-
 import contextlib
 import threading
 import time

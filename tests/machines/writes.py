@@ -1,7 +1,5 @@
 """A client that writes numbers, and knows which of them were acknowledged."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from itertools import count

@@ -1,7 +1,5 @@
 """The shop of the README and of the manual's page about an application's year."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

@@ -1,7 +1,5 @@
 """Run the quick tests against a seeded sample of mutants: `python -m tests.mutants --help`."""
 
-from __future__ import annotations
-
 import argparse
 import difflib
 import os

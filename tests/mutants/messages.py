@@ -8,8 +8,6 @@ words a message:
 - a function that returns `str` and whose name begins with `describe_` or `_describe_`.
 """
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Iterator

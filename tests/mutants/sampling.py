@@ -1,7 +1,5 @@
 """Draw a sample from all the mutants that cosmic-ray's operators can make of some modules."""
 
-from __future__ import annotations
-
 import copy
 import warnings
 from collections.abc import Iterable, Iterator

@@ -1,7 +1,5 @@
 """The modules that are mutated, each with the quick tests that must notice it, cheapest first."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The parts of mutation testing that work without cosmic-ray, which the gate does not install."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.mutants.messages import find_exempt_spans

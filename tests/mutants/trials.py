@@ -4,8 +4,6 @@ A process starts pytest, and imports everything that does not depend on the modu
 child for each mutant, which imports the mutated source and runs the tests until one fails.
 """
 
-from __future__ import annotations
-
 import gc
 import importlib
 import os
@@ -24,7 +22,7 @@ from importlib.abc import Loader, MetaPathFinder
 from importlib.machinery import ModuleSpec
 from importlib.util import spec_from_file_location
 from types import ModuleType
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 import pytest
 from hypothesis import Phase, settings
@@ -38,8 +36,6 @@ LOOP_FACTOR: Final = 5
 LOOP_MARGIN_S: Final = 2
 """A mutant is in an endless loop once it has used `LOOP_FACTOR` times the CPU time of the original,
 plus this margin. Elapsed time does not count, or a busy machine would kill sound mutants."""
-
-Result = TypeVar("Result")
 
 
 class BaselineError(Exception):
@@ -64,7 +60,7 @@ def find_kills(path: str, test_files: Sequence[str], sources: Sequence[str]) -> 
     return outcome
 
 
-def _call_in_child(function: Callable[[], Result]) -> Result | None:
+def _call_in_child[Result](function: Callable[[], Result]) -> Result | None:
     """Return the result of *function*, called in a child process; None if that was killed."""
     reader, writer = os.pipe()
     if (pid := os.fork()) == 0:

@@ -1,7 +1,5 @@
 """`pcsx install-unit`, below a directory that stands for the root of a machine."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess
@@ -13,6 +11,7 @@ import pytest
 from pcsx import __version__
 from pcsx.common.start_guards import GUARD_FILE
 from pcsx.shell.install import installing
+lazy from pcsx.daemon.settings import Settings, read_settings
 
 ROOT = Path(__file__).parents[2]
 COMMAND = ["/opt/pcsx/bin/pcsx"]
@@ -100,8 +99,6 @@ def test_all_files_name_one_version():
 
 
 def test_the_example_settings_are_the_defaults():
-    from pcsx.daemon.settings import Settings, read_settings
-
     lines = (ROOT / "contrib/pcsx.toml").read_text().splitlines()
     given = "\n".join(line[1:] for line in lines if line[:1] == "#" and line[1:2].isalpha())
     read = read_settings(given, {}, {}, hostname="n1.example.org")

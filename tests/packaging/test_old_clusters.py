@@ -1,7 +1,5 @@
 """The script that all packages run first refuses a rolling upgrade that skips a release."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """`apt purge` runs the package's scripts on a throw-away copy of this machine."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The rpm's files. tests/machines/test_rpm.py installs it."""
 
-from __future__ import annotations
-
 import re
 import runpy
 import shutil

@@ -1,7 +1,5 @@
 """The standalone binary's launcher and installation, with a script in place of its Python."""
 
-from __future__ import annotations
-
 import os
 import runpy
 import shutil

@@ -1,7 +1,5 @@
 """Root runs only code that no other user can replace. The test's own user stands in for root."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

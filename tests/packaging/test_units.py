@@ -1,7 +1,5 @@
 """The Debian package and its units on a machine with a real systemd: boot, upgrade, shutdown."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -3,8 +3,6 @@
 Each runs the demo from an empty directory, where nothing of the checkout can be imported.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """Helpers that `test_ways.py` shares with other tests."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 ROOT = Path(__file__).parents[2]

@@ -7,8 +7,6 @@
 group, and the cases that passed in `baseline.json` and fail now.
 """
 
-from __future__ import annotations
-
 import argparse
 import difflib
 import json

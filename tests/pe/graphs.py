@@ -1,7 +1,5 @@
 """Graph XML read back into a `Transition`, for tests."""
 
-from __future__ import annotations
-
 import xml.etree.ElementTree as ET
 
 from pcsx.pe.transition import ActionKind, GraphAction, Transition

@@ -3,8 +3,6 @@
 `cluster` writes a CIB; `decided` says what is to be done, each action as `task resource node`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from copy import deepcopy
 from datetime import UTC, datetime

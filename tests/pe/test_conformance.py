@@ -1,7 +1,5 @@
 """The conformance cases that are recorded as passing in `baseline.json` still pass."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

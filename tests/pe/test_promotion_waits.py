@@ -1,7 +1,5 @@
 """Status names the node that galera or redis waits for, the risk, and the commands that force."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.status.build import status_object

@@ -1,7 +1,5 @@
 """The steps of a plan for a clone grow with the number of remote nodes, not with its square."""
 
-from __future__ import annotations
-
 import pytest
 from lxml import etree
 

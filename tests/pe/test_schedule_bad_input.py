@@ -3,8 +3,6 @@
 Each goes through `pcsx simulate` and `pcsx cluster verify`, as a person would meet it.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """Properties of every scheduler decision, checked on random clusters from fixed seeds."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

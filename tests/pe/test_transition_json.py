@@ -1,7 +1,5 @@
 """A stored transition stays readable when fields come and go, and bad JSON is only a ValueError."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -3,8 +3,6 @@
 The exit status is 1 if a call is silently wrong or crashes, unless `harmless.py` explains it.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

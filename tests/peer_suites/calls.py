@@ -3,8 +3,6 @@
 An answer is a dictionary with `status`, `out`, `err`, and the text of the `files` after the call.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

@@ -5,8 +5,6 @@ starts from the file that crmsh left, so one difference causes no second. The co
 end of each file is one more case: pcsx loads crmsh's text of it into an empty CIB.
 """
 
-from __future__ import annotations
-
 import itertools
 import os
 import re

@@ -4,8 +4,6 @@ The checkout's script walks through its own groups; only the running of a test i
 each test the CIB becomes the one that Pacemaker recorded, so one difference causes no second.
 """
 
-from __future__ import annotations
-
 import contextlib
 import io
 import os

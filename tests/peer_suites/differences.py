@@ -1,7 +1,5 @@
 """Compare two CIBs, JSON documents or texts by meaning: without generated ids and idle order."""
 
-from __future__ import annotations
-
 import json
 import re
 import xml.etree.ElementTree as ET

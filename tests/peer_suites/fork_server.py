@@ -3,8 +3,6 @@
 This is a script for the Python of that program, so it imports nothing of the tests.
 """
 
-from __future__ import annotations
-
 import contextlib
 import gc
 import hashlib

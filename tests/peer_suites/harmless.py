@@ -1,7 +1,5 @@
 """Differences from the peers that are intended, each with the reason why it does no harm."""
 
-from __future__ import annotations
-
 import re
 from typing import NamedTuple
 

@@ -4,8 +4,6 @@ This runs on the Python of that pcs, with -O. The tests' assertions are disabled
 makes all its calls. Arguments: the checkout, the installed pcs, the index to write, the half.
 """
 
-from __future__ import annotations
-
 import contextlib
 import importlib
 import json

@@ -3,8 +3,6 @@
 Each call is a case: pcsx gets the same arguments and files as pcs.
 """
 
-from __future__ import annotations
-
 import json
 import shlex
 import subprocess

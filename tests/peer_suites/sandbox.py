@@ -1,7 +1,5 @@
 """Namespaces without a network, in which the peers' programs cannot change this machine."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The verdict on a call, from the answers of the peer and of pcsx."""
 
-from __future__ import annotations
-
 import re
 from enum import StrEnum
 from typing import NamedTuple

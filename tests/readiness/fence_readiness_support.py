@@ -1,7 +1,5 @@
 """Helpers that `test_fence_grades.py` shares with other tests."""
 
-from __future__ import annotations
-
 import json
 
 from pcsx.common.readiness_model import TargetEvidence

@@ -1,7 +1,5 @@
 """Reports and facts that lack optional keys are read, and invalid ones count as missing."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """The ports at which other nodes probe a virtual IP."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.readiness.endpoints import find_endpoints

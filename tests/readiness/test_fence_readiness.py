@@ -1,7 +1,5 @@
 """Each rule that grades the fencing of the node n2, on facts written by hand."""
 
-from __future__ import annotations
-
 from itertools import product
 
 import pytest

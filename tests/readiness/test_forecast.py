@@ -1,7 +1,5 @@
 """The forecast names the services that stay down without a node, and no others."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.readiness.forecast import forecast

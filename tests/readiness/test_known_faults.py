@@ -1,7 +1,5 @@
 """A known fault lasts until its resource is redefined, or its node reports something else."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.cib.state.status import WILL_FAIL

@@ -1,7 +1,5 @@
 """Which counters of a link mean loss or a wrong MTU."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.readiness.link_quality import LinkQuality

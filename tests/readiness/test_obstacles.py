@@ -1,7 +1,5 @@
 """Each rule of whether the other nodes keep quorum without a node, and recover its services."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import product
 

@@ -1,7 +1,5 @@
 """A forecast that keeps unchanged services equals the full one."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

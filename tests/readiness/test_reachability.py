@@ -1,7 +1,5 @@
 """The verdict on a virtual IP that n1 holds, from what the nodes report."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.common.readiness_model import Endpoint

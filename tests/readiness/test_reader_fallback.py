@@ -1,7 +1,5 @@
 """The forecast knows that a reader address falls back to the next primary."""
 
-from __future__ import annotations
-
 from pcsx.readiness.forecast import forecast
 from tests.change.impact.planner_support import WALL, database_with_reader_on_primary
 

@@ -1,7 +1,5 @@
 """Two nodes that one BMC or outlet would fence are found, and legitimate sharing is not."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.cib.nodes.fencing import Device, DeviceLevel, Devices

@@ -1,7 +1,5 @@
 """A node checks the services that it may take over, and knows what moves with them."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.readiness.start_checks import start_checks

@@ -1,7 +1,5 @@
 """The recipe `app` and the readiness checks read how a systemd unit stops."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.readiness.machine.units import UnitNeeds

@@ -1,7 +1,5 @@
 """The four answers for each service on each standby, and the headline that the weakest gives."""
 
-from __future__ import annotations
-
 import pytest
 from lxml import etree
 

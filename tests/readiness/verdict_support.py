@@ -1,7 +1,5 @@
 """Helpers that `test_verdict.py` shares with other tests."""
 
-from __future__ import annotations
-
 from pcsx.common.assessment import Assessment, Grade
 from pcsx.readiness.decoding import decode_facts
 from pcsx.readiness.forecast import forecast

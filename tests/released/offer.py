@@ -1,7 +1,5 @@
 """What this version offers to programs, read from the program itself."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """A daemon of the last release still finds each agent after an upgrade has replaced its files."""
 
-from __future__ import annotations
-
 import ast
 import json
 import re

@@ -4,8 +4,6 @@ The file beside this one lists it. `python -m tests.released` prints the list of
 replaces it at the next release.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import click

@@ -1,7 +1,5 @@
 """A daemon of an earlier release keeps working after an upgrade has replaced its files."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

@@ -4,8 +4,6 @@ Each release's own code is the reference, so that rewording a sentence here fail
 this version's writer and reader would still agree.
 """
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """Earlier releases, from the repository's history."""
 
-from __future__ import annotations
-
 import compileall
 import contextlib
 import os

@@ -1,7 +1,5 @@
 """A mail server and a web server on loopback, which keep what they receive."""
 
-from __future__ import annotations
-
 import base64
 import hmac
 import json

@@ -1,7 +1,5 @@
 """Helpers that `test_admission_proofs.py` shares with other tests."""
 
-from __future__ import annotations
-
 from pcsx.ring.admission_proofs import with_admission_proofs
 from pcsx.ring.config import Address, RingConfig
 from pcsx.ring.config_changes import with_newcomer

@@ -1,7 +1,5 @@
 """Random faults from a seed for the ring's simulator. After they end, the ring must settle."""
 
-from __future__ import annotations
-
 from itertools import combinations
 from typing import Any, Final
 

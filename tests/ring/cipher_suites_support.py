@@ -1,7 +1,5 @@
 """Helpers that `test_cipher_suites.py` shares with other tests."""
 
-from __future__ import annotations
-
 from pcsx.ring.cipher_suites import CipherSuite
 from pcsx.ring.suite_change import advance_change, begin_change
 from pcsx.ring.transport.first_trust import (

@@ -1,13 +1,10 @@
 """A small network of hearts in memory, under virtual time, with the faults that tests want."""
 
-from __future__ import annotations
-
 import heapq
 import random
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
-from typing import TypeVar
 
 from pcsx.ring.config import Address, RingConfig, RingNode
 from pcsx.ring.transport import packets
@@ -35,7 +32,6 @@ from pcsx.values import NodeName, Now, Tick
 
 NOON = datetime(2030, 1, 1, 12, tzinfo=UTC)
 PSK = bytes(range(32))
-Frame = TypeVar("Frame", bound=object)
 
 
 def now_at(ms: int) -> Now:
@@ -306,7 +302,7 @@ class Network:
 
     # --- what the hearts reported ----------------------------------------------------------------
 
-    def reported(self, node: int, kind: type[Frame]) -> list[tuple[int, Frame]]:
+    def reported[Frame: object](self, node: int, kind: type[Frame]) -> list[tuple[int, Frame]]:
         """Return the frames of *kind* for the brain of *node*, each with its time."""
         return [(at, frame) for at, frame in self.sites[node].reported if isinstance(frame, kind)]
 

@@ -1,7 +1,5 @@
 """Admission proofs introduce the nodes that joined in a node's absence, and nobody else."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from random import Random
 

@@ -1,7 +1,5 @@
 """Sessions and TCP channels work in either cipher suite, and no peer can force the other one."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import count
 from random import Random

@@ -1,7 +1,5 @@
 """The codec round-trips every value, and rejects garbage with one kind of error."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import IntEnum, StrEnum
 from typing import Any, NewType

@@ -1,7 +1,5 @@
 """Each dropped packet is counted once, under the reason for which it was dropped."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from itertools import count

@@ -1,7 +1,5 @@
 """Feature levels: which ranges are compatible, and the level of a configuration without one."""
 
-from __future__ import annotations
-
 import ast
 from dataclasses import replace
 from functools import partial

@@ -1,7 +1,5 @@
 """The fixed format says the same as the codec, and refuses what is not a whole message."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given, seed
 from hypothesis import strategies as st

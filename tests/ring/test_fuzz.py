@@ -3,8 +3,6 @@
 Bytes are drawn at random, and real ones are damaged: cut, lengthened, changed in a few places.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterator
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Messages between brains round-trip and stay small, and bad input never causes a traceback."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """The outbox holds back messages until the disk writes that they depend on have completed."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.ring.messages import Direct

@@ -1,7 +1,5 @@
 """Quorum calculation: any two quorums share a node."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import chain, combinations, product
 

@@ -1,7 +1,5 @@
 """The ring's state machines together, on a simulated network with virtual time."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC, datetime
 from functools import partial

@@ -1,7 +1,5 @@
 """A member that is slow to answer keeps its place while its heart beats."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.ring.world import Site, World

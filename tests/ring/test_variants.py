@@ -4,8 +4,6 @@ Each test runs a schedule with the honest rule, which must hold, and with one of
 variants, which the world's judge must catch: random walks are too weak for some of them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 
@@ -17,7 +15,7 @@ from pcsx.ring.log.solo_rule import SoloRule
 from tests.ring.chaos import heal, rest
 from tests.ring.world import World, config_of
 
-Breaks = Callable[[pytest.MonkeyPatch], None]
+type Breaks = Callable[[pytest.MonkeyPatch], None]
 
 
 def settled(world: World) -> World:

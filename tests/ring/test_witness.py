@@ -1,7 +1,5 @@
 """The witness votes once per term, durably, and only for a node that has what it acknowledged."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The witness's exact answer to each message, for every relation of terms, logs and promises."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from itertools import product

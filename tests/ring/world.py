@@ -4,8 +4,6 @@ One seed decides all chance. After every step the world judges what must never b
 one leader a term, no two leases, one history, acknowledged proposals kept, votes given once.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """Files as sbd's disks, a stand-in for sbd, which takes only block devices, and a reader."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from pcsx.sbd.daemon_link import DaemonLink

@@ -1,7 +1,5 @@
 """The agent believes a message only if it is on enough disks of a proven reader."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from types import SimpleNamespace
 

@@ -1,7 +1,5 @@
 """When the reader pets the watchdog, and what it does with messages. Disks are files here."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.cib.state.sbd_report import ATTRIBUTE, report_in

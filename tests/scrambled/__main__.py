@@ -1,7 +1,5 @@
 """Print the scenarios' transcripts as JSON: `python -m tests.scrambled [--scramble] [NAME...]`."""
 
-from __future__ import annotations
-
 import datetime
 import gc
 import json
@@ -9,6 +7,7 @@ import sys
 import time
 
 from tests.scrambled import scrambler
+lazy from tests.scrambled.scenarios import SCENARIOS, transcript_of
 
 
 class _SimulatedDatetime(datetime.datetime):
@@ -24,8 +23,6 @@ def main(words: list[str]) -> None:
     datetime.datetime = _SimulatedDatetime
     if "--scramble" in words:
         scrambler.install()
-
-    from tests.scrambled.scenarios import SCENARIOS, transcript_of
 
     names = [word for word in words if word != "--scramble"] or SCENARIOS
     json.dump({name: transcript_of(name) for name in names}, sys.stdout)

@@ -3,8 +3,6 @@
 The scenarios assert nothing themselves: `test_scrambled.py` compares their transcripts.
 """
 
-from __future__ import annotations
-
 import contextlib
 import io
 import json

@@ -8,8 +8,6 @@ A sentence is any string literal with a letter and a space, unless it is in one 
 that `_is_syntax` recognises. A constant that holds one is reworded anew wherever it is read.
 """
 
-from __future__ import annotations
-
 import ast
 import re
 import sys

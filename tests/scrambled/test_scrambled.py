@@ -3,8 +3,6 @@
 To see where two transcripts part, run `python -m tests.scrambled [--scramble] SCENARIO`.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """A project for `pcsx apply`, whose program says which version each of its parts has."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from typing import Final

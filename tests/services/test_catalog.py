@@ -1,7 +1,5 @@
 """The services' descriptions are complete and agree, so that no protection is silently missing."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from collections import Counter

@@ -1,7 +1,5 @@
 """A new service takes its own files and one line in the catalog, as ARCHITECTURE.md says."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """The settings that a recipe checks at setup are also checked on the standbys of its service."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.readiness.start_checks import StartCheck

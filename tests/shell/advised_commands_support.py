@@ -1,7 +1,5 @@
 """Helpers that `test_advised_commands.py` shares with other tests."""
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Iterator
 from pathlib import Path

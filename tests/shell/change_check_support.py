@@ -1,7 +1,5 @@
 """Helpers that `test_change_check.py` shares with other tests."""
 
-from __future__ import annotations
-
 from pcsx.cib.changes.replica import Replica, propose
 from pcsx.cib.document import Cib
 from pcsx.cib.validation.leader_checks import CHECKS

@@ -1,7 +1,5 @@
 """Helpers that `test_conformance.py` shares with other tests."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A cluster of real daemons as `pcsx demo --keep` leaves it, which all tests of a process share."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """Helpers that `test_guest_changes.py` shares with other tests."""
 
-from __future__ import annotations
-
 from tests.rigs.libvirt import domain_xml
 
 

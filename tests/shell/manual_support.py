@@ -1,7 +1,5 @@
 """Helpers that `test_manual.py` shares with other tests."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The program run in this process on a document in a file, with the agents that a test names."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ The screen knows what the prompt sends: moves, erasures, lines, and how letters 
 yellow, underlined. Other looks are passed over.
 """
 
-from __future__ import annotations
-
 import contextlib
 import fcntl
 import os

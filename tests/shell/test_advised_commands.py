@@ -1,7 +1,5 @@
 """Each command that a message advises exists, and takes the arguments that the message gives."""
 
-from __future__ import annotations
-
 import ast
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Typical user input, and the helpful part of each response."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Files and running clusters check a change the same way, and no edit can remove a member."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

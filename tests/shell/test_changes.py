@@ -1,7 +1,5 @@
 """Changes as transactions: previewed, recorded, undone, redone, and tried on copies first."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.shell.commands.conftest import shell

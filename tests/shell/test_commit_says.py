@@ -1,7 +1,5 @@
 """A commit in crm's language prints the same findings as `configure verify`."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

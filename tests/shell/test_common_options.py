@@ -1,7 +1,5 @@
 """The options of every command are taken by every command, and each accepted option is read."""
 
-from __future__ import annotations
-
 import gc
 from pathlib import Path
 

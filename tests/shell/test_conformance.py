@@ -1,7 +1,5 @@
 """The recorded cases of pcs: none that passed may fail."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """A dry run changes nothing: no configuration, no file, no copy."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Lines as guides and administrators write them, and what crmsh or pcs makes of each."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Changes to a guest that would lose its data or leave it stopped, and its health checks."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from xml.sax.saxutils import quoteattr
 

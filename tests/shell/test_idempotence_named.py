@@ -1,7 +1,5 @@
 """`--idempotent` compares what the command names, and swallows no work."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.shell.support import Shell, shell

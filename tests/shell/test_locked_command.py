@@ -1,7 +1,5 @@
 """No process of a command that runs under a lock survives the loss or release of that lock."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -6,8 +6,6 @@ anew with each page; `demo`, on one cluster on loopback that all pages share, ma
 whole page of the first cluster; a second word names the machines: `each`, or the `others`.
 """
 
-from __future__ import annotations
-
 import ast
 import json
 import re

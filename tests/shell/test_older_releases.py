@@ -1,7 +1,5 @@
 """Configurations that older releases of Pacemaker saved: shown, checked and changed as today's."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """An operation is found by its name, interval and role: no other is replaced or lost."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.shell.support import Shell, shell

@@ -1,7 +1,5 @@
 """Every command reads a file alike, however it was saved, or names what is wrong with it."""
 
-from __future__ import annotations
-
 import codecs
 import os
 import subprocess

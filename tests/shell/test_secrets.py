@@ -1,7 +1,5 @@
 """Values of secrets are neither printed nor recorded, whichever way they came in."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A typo gets a message that says what to type instead."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

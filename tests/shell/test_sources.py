@@ -1,7 +1,5 @@
 """A CIB file as the source: atomic writes, conflicts, and the errors for an invalid file."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

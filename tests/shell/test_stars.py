@@ -1,7 +1,5 @@
 """Secrets stay hidden in displays, in the history and in reports, and stars never replace one."""
 
-from __future__ import annotations
-
 import shlex
 import sys
 import tarfile

@@ -1,7 +1,5 @@
 """A file or setting of the wrong kind gets a message that names the cause."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

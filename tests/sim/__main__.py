@@ -1,7 +1,5 @@
 """The simulator's command line. tests/sim/README.md has examples."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 import time

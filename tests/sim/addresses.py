@@ -1,16 +1,11 @@
 """Machines whose address differs from their node's: clones, and machines that have moved."""
 
-from __future__ import annotations
-
 import json
-from typing import TYPE_CHECKING
 
 from pcsx.agents.types import Exit, Invocation
 from pcsx.daemon.joining.moved_addresses import probe_command
 from pcsx.ring.transport.frames import HeartStats
-
-if TYPE_CHECKING:
-    from tests.sim.machine import Machine
+lazy from tests.sim.machine import Machine
 
 
 class Machines(dict[int, "Machine"]):

@@ -5,8 +5,6 @@ administrator is careless but honest: a machine is called off only while it has 
 fencing is confirmed on the same condition.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from random import Random

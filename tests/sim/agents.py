@@ -1,15 +1,11 @@
 """Pluggable resource agents. By default, an agent does what it is told (`Machine.run_agent`)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pcsx.agents.types import Exit, Invocation
-
-if TYPE_CHECKING:
-    from tests.sim.machine import Machine
+lazy from tests.sim.machine import Machine
 
 FAILED: Final = Exit(code=1, stderr=b"it failed", took_ms=5)
 

@@ -1,7 +1,5 @@
 """Runs many jobs of the simulator, and keeps their results so that batches can be added up."""
 
-from __future__ import annotations
-
 import gc
 import json
 import multiprocessing

@@ -1,7 +1,5 @@
 """Runs one scenario: builds its cluster, takes its steps, ends the faults, and judges it."""
 
-from __future__ import annotations
-
 import traceback
 from random import Random
 from typing import Final

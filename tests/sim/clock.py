@@ -1,7 +1,5 @@
 """A machine's clocks, which can have an offset, drift, jump and freeze."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from math import ceil
 from typing import Final

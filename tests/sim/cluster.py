@@ -4,8 +4,6 @@ Events wait on a heap in virtual time, and all randomness comes from one seed, s
 gives the same run. The invariants in `judge.py` are checked after every step.
 """
 
-from __future__ import annotations
-
 import errno
 import hashlib
 import heapq
@@ -45,7 +43,7 @@ from pcsx.pe.read.working_set import working_set
 from pcsx.pe.schedule import decide
 from pcsx.pe.simulation.trial import try_plan
 from pcsx.pe.transition_json import encode_transition
-from pcsx.protocol import HEADER, GroupSend
+from pcsx.protocol import HEADER, Commit, GroupSend
 from pcsx.readiness.partial_forecast import update_forecast
 from pcsx.readiness.reports import empty_report
 from pcsx.readiness.round_model import RoundResult
@@ -90,7 +88,7 @@ TICKS_AT_ONCE_MAX: Final = 1000
 """More ticks than this in one millisecond mean that a deadline is never cleared."""
 OPERATOR_MS: Final = 5_000
 """When an operator switches on a machine that an abandoned fencing left without power."""
-Handler = Callable[[Machine, Any], None]
+type Handler = Callable[[Machine, Any], None]
 NEW: Final[Range] = FEATURES
 """The feature levels of this version."""
 PREVIOUS: Final[Range] = (OLDEST_LEVEL - 1, OLDEST_LEVEL)
@@ -1135,8 +1133,6 @@ class Cluster(Provisioning):
 
     def commit(self, id: int, change: Callable[[Any], None], seq: int = 1) -> Call:
         """Commit an edit of the CIB that machine *id* currently has."""
-        from pcsx.protocol import Commit
-
         node = self.machines[id].node
         assert node is not None and node.member is not None
         old = node.member.ledger.replica.cib

@@ -1,12 +1,10 @@
 """Faults and operator actions for a scenario's steps. Their names are the events' names."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 from random import Random
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from lxml import etree
 
@@ -21,9 +19,7 @@ from tests.sim.judge import voters_on
 from tests.sim.machine import Machine
 from tests.sim.registers import Registers
 from tests.sim.switch import is_of_switch
-
-if TYPE_CHECKING:
-    from tests.sim.administrators import Administrators
+lazy from tests.sim.administrators import Administrators
 
 TARGETS: Final = ("any", "holder", "host", "dc")
 """The *holder* runs the service. The *host* runs a guest, or is connected to a remote node."""

@@ -1,7 +1,5 @@
 """Helpers that `test_cluster.py` shares with other tests."""
 
-from __future__ import annotations
-
 from tests.sim.chaos import EXCLUSIVE, RESOURCES
 from tests.sim.cluster import Cluster
 

@@ -1,7 +1,5 @@
 """The resources that most simulated clusters run, and edits of a configuration."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from lxml import etree

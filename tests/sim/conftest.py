@@ -1,7 +1,5 @@
 """The real shell on a machine of the simulator: its requests and its waits take virtual time."""
 
-from __future__ import annotations
-
 import contextlib
 import shlex
 import threading

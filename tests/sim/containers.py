@@ -3,18 +3,13 @@
 A container is a service of its host. A service inside it is named `CONTAINER/RESOURCE` there.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from pcsx.agents.types import Exit, Invocation
 from pcsx.protocol import Tool
 from tests.sim.agents import AgentCall, AgentModel
-
-if TYPE_CHECKING:
-    from tests.sim.cluster import Cluster
-    from tests.sim.machine import Machine
+lazy from tests.sim.cluster import Cluster
+lazy from tests.sim.machine import Machine
 
 
 def is_engine_call(invocation: Invocation) -> bool:

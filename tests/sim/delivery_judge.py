@@ -1,19 +1,15 @@
 """Checks the order in which members deliver views and messages: the invariants E1 to E6."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pcsx.daemon.member.message_dispatch import MessageDispatch
 from pcsx.ring.port import Deliver, Regular, Transitional, View
+lazy from pcsx.ring.ring import Ring as Ring
+lazy from tests.sim.machine import Machine
 
-if TYPE_CHECKING:
-    from pcsx.ring.ring import Ring as Ring
-    from tests.sim.machine import Machine
-
-Fail = Callable[[str, str], None]
+type Fail = Callable[[str, str], None]
 
 
 @dataclass

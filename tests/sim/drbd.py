@@ -5,19 +5,15 @@ data is the set of the writes that a disk has received, and each write is a bloc
 the driver, a resync copies only what the bitmaps mark, unless a disk has no generation in common.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from itertools import count
 from random import Random
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pcsx.services.volume.agent.mirror import MirrorConnection
 from pcsx.services.volume.decisions import DiskState, MirrorState
-
-if TYPE_CHECKING:
-    from tests.sim.cluster import Cluster
+lazy from tests.sim.cluster import Cluster
 
 TICK_MS: Final = 200
 DETECTION_MS: Final = (3000, 4000)

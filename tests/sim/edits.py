@@ -11,8 +11,6 @@ The agents' calls are checked against a model that does not use the scheduler's 
 - In the end, exactly the configured resources are running, and no removed one has left a history.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass, replace
 from itertools import combinations, count, pairwise

@@ -1,7 +1,5 @@
 """The lasting faults of a run: error rates and delays of the network, disks and agents."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 

@@ -5,8 +5,6 @@ nodes notice the loss at about the same time, so it is judged in seeds whose onl
 with or without the fence devices.
 """
 
-from __future__ import annotations
-
 from random import Random
 from typing import Final
 

@@ -1,18 +1,14 @@
 """Faults that leave a machine neither healthy nor dead: clones, new addresses and bad disks."""
 
-from __future__ import annotations
-
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pcsx.protocol import ConfirmFence
 from pcsx.ring.log.reconfiguration import owed_votes
 from tests.sim.cluster import Cluster, set_property
-
-if TYPE_CHECKING:
-    from pcsx.daemon.member.member import Member
-    from tests.sim.cluster_faults import Scene
-    from tests.sim.machine import Machine
+lazy from pcsx.daemon.member.member import Member
+lazy from tests.sim.cluster_faults import Scene
+lazy from tests.sim.machine import Machine
 
 GOES_ON_MS: Final = 30_000
 """The time within which two nodes commit again after one disk has failed."""

@@ -1,7 +1,5 @@
 """Hosts with virtual machines in the simulator, and a count of how often each guest was booted."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 

@@ -1,7 +1,5 @@
 """An administrator who moves a service by hand during maintenance, and a DC that fails after it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

@@ -1,11 +1,9 @@
 """The safety invariants S1 to S17, checked after every step of every node."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from itertools import combinations
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pcsx.daemon.member.member import Member
 from pcsx.daemon.state.boots import Boots
@@ -27,11 +25,9 @@ from pcsx.ring.transport.session import Attempt
 from tests.sim.delivery_judge import DeliveryJudge
 from tests.sim.service_judge import ServiceJudge
 from tests.sim.switch import is_of_switch
-
-if TYPE_CHECKING:
-    from pcsx.agents.types import Invocation
-    from tests.sim.cluster import Call, Cluster
-    from tests.sim.machine import Machine
+lazy from pcsx.agents.types import Invocation
+lazy from tests.sim.cluster import Call, Cluster
+lazy from tests.sim.machine import Machine
 
 STOOD_MS = 10_000
 """For this long after its clock was frozen, a machine may rely on an expired lease."""

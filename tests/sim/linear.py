@@ -5,8 +5,6 @@ at one moment between its beginning and its end; what was never answered may hav
 at any time since, or none. A key is judged by itself, which is enough (linearizability is local).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 from math import inf
@@ -44,7 +42,7 @@ class Read:
         return state == self.value, state
 
 
-Operation = Change | Read
+type Operation = Change | Read
 KEPT_MAX: Final = 1_000_000
 
 

@@ -5,18 +5,14 @@ switch that was told to act before peace may act after it. Nobody is waited for 
 out, and a node whose key opens nothing has the time to ask for the one in use.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pcsx.daemon.joining.key_recovery import ISOLATION_DELAY_MS
 from pcsx.daemon.state.node_states import LOG
 from tests.sim.cluster_faults import RESTART_MAX_MS
 from tests.sim.gray_failures import awaits_fencing
-
-if TYPE_CHECKING:
-    from pcsx.daemon.member.member import Member
-    from tests.sim.cluster import Cluster
+lazy from pcsx.daemon.member.member import Member
+lazy from tests.sim.cluster import Cluster
 
 VIEW_MS: Final = 2_000
 """L1: one view within the failure timeout plus this time."""

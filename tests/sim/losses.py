@@ -1,7 +1,5 @@
 """Compares failover readiness with what really happens when a node of a random cluster is lost."""
 
-from __future__ import annotations
-
 import multiprocessing
 import os
 from collections import Counter

@@ -1,7 +1,5 @@
 """One simulated machine: its disk, its services and its daemon, which may die without it."""
 
-from __future__ import annotations
-
 import hashlib
 from collections import deque
 from dataclasses import dataclass, field, replace

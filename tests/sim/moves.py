@@ -1,14 +1,10 @@
 """Live migration in the simulator: a service goes from one machine to another without a stop."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pcsx.agents.types import Exit, Invocation
-
-if TYPE_CHECKING:
-    from tests.sim.cluster import Cluster
-    from tests.sim.machine import Machine
+lazy from tests.sim.cluster import Cluster
+lazy from tests.sim.machine import Machine
 
 TASKS: Final = ("migrate_to", "migrate_from")
 FAILURES: Final = ("refused", "timeout", "arrived", "unconfirmed")

@@ -1,7 +1,5 @@
 """The simulated network, which delays, drops and corrupts packets."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from random import Random
 from typing import Final
@@ -14,7 +12,7 @@ BAD_LOSS: Final = 0.9
 LARGE: Final = 600
 """Larger packets are dropped on a path in `narrow`."""
 
-Path = tuple[int, int]
+type Path = tuple[int, int]
 
 
 class Network:

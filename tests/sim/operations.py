@@ -5,8 +5,6 @@ must have been named in a warning. An operation that is refused must change noth
 go wrong when it is repeated with `--force`.
 """
 
-from __future__ import annotations
-
 import contextlib
 import io
 import json

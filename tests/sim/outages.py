@@ -1,7 +1,5 @@
 """Helpers for tests in which nodes return after an outage."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from pcsx.protocol import ClusterJoin, ClusterToken, GetState

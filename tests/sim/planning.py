@@ -1,7 +1,5 @@
 """The settings and helpers of `Cluster` for scripted tests of failover readiness."""
 
-from __future__ import annotations
-
 from pcsx.daemon import events
 from pcsx.protocol import CheckReadiness, GetStatus, ProbeDevices
 from pcsx.readiness.decoding import decode_facts

@@ -3,16 +3,12 @@
 Each process has a thread, but only one thread runs at a time, so a run remains reproducible.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from contextlib import AbstractContextManager
-from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    from tests.sim.cluster import Cluster
-    from tests.sim.machine import Machine
+lazy from tests.sim.cluster import Cluster
+lazy from tests.sim.machine import Machine
 
 _waiting: list[Program] = []
 

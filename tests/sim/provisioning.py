@@ -1,7 +1,5 @@
 """The methods of `Cluster` that add remote nodes, guests and bundles, and look at them."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from lxml import etree

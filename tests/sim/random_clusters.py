@@ -1,7 +1,5 @@
 """Generates clusters from a seed: services, constraints, fencing, a witness, tickets and faults."""
 
-from __future__ import annotations
-
 from itertools import count
 from random import Random
 

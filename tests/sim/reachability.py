@@ -1,7 +1,5 @@
 """A simulated cluster with a virtual IP, whose nodes run their readiness checks and probes."""
 
-from __future__ import annotations
-
 from pcsx.daemon import effects, events
 from pcsx.readiness.rounds import run_round
 from pcsx.readiness.start_checks import start_checks

@@ -4,16 +4,11 @@ A change is made from what a daemon shows and names the old value, so it is a co
 a daemon shows may be old, but not older than the last change that it has acknowledged itself.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pcsx.cib.properties.attributes import property_of
-from tests.sim.cluster import set_property
+from tests.sim.cluster import Call, Cluster, set_property
 from tests.sim.linear import Change, Operation, Read, Value, first_impossible
-
-if TYPE_CHECKING:
-    from tests.sim.cluster import Call, Cluster
 
 KEYS = ("r1", "r2")
 UNDONE = ("conflict", "refused")

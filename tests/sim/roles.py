@@ -1,7 +1,5 @@
 """Clusters with a promotable clone and orders, and faults that occur during an operation."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from random import Random
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """A cheap stand-in for encryption, which still rejects a changed byte or a wrong key."""
 
-from __future__ import annotations
-
 import hashlib
 from zlib import crc32
 

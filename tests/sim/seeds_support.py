@@ -1,7 +1,5 @@
 """Helpers that `test_seeds.py` shares with other tests."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 CORPUS = sorted(Path(__file__).with_name("corpus").glob("*.json"))

@@ -4,20 +4,15 @@ It treats cluster nodes, remote nodes, guest nodes and containers alike, and ask
 service is running.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
-from typing import TYPE_CHECKING
 
 from pcsx.daemon.controller.held_actions import held_resources_of
 from pcsx.daemon.state.records import ActionOrder
 from tests.sim.agents import AgentCall, running_calls
+lazy from tests.sim.cluster import Cluster
+lazy from tests.sim.machine import Machine
 
-if TYPE_CHECKING:
-    from tests.sim.cluster import Cluster
-    from tests.sim.machine import Machine
-
-Operation = tuple[str, str]
+type Operation = tuple[str, str]
 """A resource and an action."""
 
 

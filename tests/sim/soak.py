@@ -1,7 +1,5 @@
 """A soak test: hours of packet loss and short stalls, which must cause no fencing."""
 
-from __future__ import annotations
-
 from random import Random
 
 from tests.sim.cluster import Cluster

@@ -1,20 +1,16 @@
 """The state directory of a simulated machine, as its node joins and leaves clusters."""
 
-from __future__ import annotations
-
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pcsx.daemon import effects as out
 from pcsx.daemon import events
 from pcsx.ring.port import HardState, Snapshot
-
-if TYPE_CHECKING:
-    from tests.sim.cluster import Cluster
-    from tests.sim.machine import Machine
+lazy from tests.sim.cluster import Cluster
+lazy from tests.sim.machine import Machine
 
 STORED_MS: Final = 2
-Order = (
+type Order = (
     out.StoreNewCluster
     | out.DiscardClusterState
     | out.DistrustLog

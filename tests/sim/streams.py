@@ -3,25 +3,21 @@
 What is sent while a path is closed waits for it, as TCP does, until one end gives up.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pcsx.daemon import effects as out
 from pcsx.daemon import events
-
-if TYPE_CHECKING:
-    from tests.sim.cluster import Cluster
-    from tests.sim.machine import Machine
+lazy from tests.sim.cluster import Cluster
+lazy from tests.sim.machine import Machine
 
 INCOMING_FROM: Final = 1 << 40
 """Numbers of streams that others have opened; a daemon's own are below."""
 AGAIN_MS: Final = 200
 
-Stream = out.OpenStream | out.SendStream | out.CloseStream
-End = tuple[int, int, int]
+type Stream = out.OpenStream | out.SendStream | out.CloseStream
+type End = tuple[int, int, int]
 """A machine, its boot, and the number that the stream has there."""
 
 

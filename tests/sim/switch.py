@@ -1,19 +1,15 @@
 """The fence device that all simulated machines share, as fence agents see it."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pcsx.agents.types import Exit, Invocation
 from pcsx.daemon.effects import LoadAgent
 from pcsx.daemon.fencing.loaded_agents import WAIT_MS
-
-if TYPE_CHECKING:
-    from tests.sim.cluster import Cluster
-    from tests.sim.machine import Machine
+lazy from tests.sim.cluster import Cluster
+lazy from tests.sim.machine import Machine
 
 BOOT_MS: Final = 3000
 """The time from power-on to the start of the daemon."""

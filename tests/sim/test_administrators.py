@@ -1,7 +1,5 @@
 """Administrators change a cluster during faults: no invariant breaks, and each gets an answer."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import Any
 

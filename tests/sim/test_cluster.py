@@ -1,7 +1,5 @@
 """Basic behaviour of simulated clusters, with one short scenario for each guarantee."""
 
-from __future__ import annotations
-
 from copy import deepcopy
 from random import Random
 

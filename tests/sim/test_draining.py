@@ -1,7 +1,5 @@
 """Draining a host respects the limit on migrations and the memory of every host."""
 
-from __future__ import annotations
-
 from collections import Counter
 from random import Random
 

@@ -1,7 +1,5 @@
 """Random scenarios, the enumerated ones, and those that have failed before. See README.md."""
 
-from __future__ import annotations
-
 import zlib
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Constant packet loss and stalls cause no fencing. This is a two-minute soak."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.sim.judge import Violation

@@ -1,7 +1,5 @@
 """The fixture `typed` keeps the simulator consistent, whatever the shell does."""
 
-from __future__ import annotations
-
 import time
 from concurrent.futures import ThreadPoolExecutor
 from threading import Event

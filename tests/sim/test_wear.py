@@ -1,7 +1,5 @@
 """A daemon keeps nothing for ever. `wear.py` runs long enough for the limits to be reached."""
 
-from __future__ import annotations
-
 from tests.sim.wear import Workload, find_growing
 
 LIMITED = {

@@ -1,7 +1,5 @@
 """What the volume agent finds on a simulated machine, in place of its storage tools."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import pkgutil
@@ -9,7 +7,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from importlib import import_module
 from types import SimpleNamespace
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pcsx.daemon.requests.tools import facts_of
 from pcsx.protocol import Tool
@@ -24,9 +22,7 @@ from pcsx.tools.call import ToolCall, answer
 from pcsx.tools.exits import DISCONNECTED
 from tests.sim.drbd import BackingDisk
 from tests.sim.programs import Program
-
-if TYPE_CHECKING:
-    from tests.sim.volumes import Volumes
+lazy from tests.sim.volumes import Volumes
 
 SIZE: Final = 1 << 30
 FLUSHER: Final = "flusher"

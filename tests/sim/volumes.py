@@ -4,8 +4,6 @@ The judge knows each acknowledged write. A node that mounts the volume or writes
 them all, and the copies must never diverge.
 """
 
-from __future__ import annotations
-
 import copy
 from collections import defaultdict
 from collections.abc import Callable

@@ -9,8 +9,6 @@ calls are checked against a model that does not use the scheduler's code:
 - An instance that was promoted is notified of that before its next demotion.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass
 from random import Random

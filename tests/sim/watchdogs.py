@@ -5,13 +5,11 @@ that has lost its timer is replaced by the heart's own reset. Nothing is promise
 stops as well, so such a device fires after all once its heart is dead or hung.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable
 from dataclasses import dataclass
 from random import Random
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pcsx.common.fencing_hardware import FencingHardware
 from pcsx.readiness.watchdogs import check_watchdog
@@ -23,9 +21,7 @@ from pcsx.ring.transport.heart_port import (
     WatchdogPetted,
 )
 from tests.sim.machine import Machine
-
-if TYPE_CHECKING:
-    from tests.sim.cluster import Cluster
+lazy from tests.sim.cluster import Cluster
 
 RECHECK_MS: Final = 100
 

@@ -4,8 +4,6 @@ Each round creates a resource with a new name, makes it fail, deletes it, and mo
 run fails if any list, set or dictionary in a daemon is still growing in the last fifth of it.
 """
 
-from __future__ import annotations
-
 import gc
 import sys
 from collections import Counter, deque

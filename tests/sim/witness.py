@@ -1,17 +1,12 @@
 """A witness beside a simulated cluster."""
 
-from __future__ import annotations
-
 from random import Random
-from typing import TYPE_CHECKING
 
 from pcsx.daemon import effects, events
 from pcsx.daemon.witness.witness import VoterStateWritten, WitnessServer, WriteVoterState
 from pcsx.ring.transport.first_trust import Token, digest_of, public_of
 from tests.sim.machine import identity_of
-
-if TYPE_CHECKING:
-    from tests.sim.cluster import Cluster
+lazy from tests.sim.cluster import Cluster
 
 WITNESS_HOST = "10.9.9.9"
 

@@ -1,7 +1,5 @@
 """The problems of a status that raise an alert."""
 
-from __future__ import annotations
-
 from pcsx.cib.edit import nodes, procedures
 from pcsx.status.alarms import alarms_of, undecided_subjects
 from pcsx.status.build import status_object

@@ -1,7 +1,5 @@
 """What the DC is waiting for reaches each node as fields."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.daemon import events

@@ -1,7 +1,5 @@
 """The status describes a failure as it happened."""
 
-from __future__ import annotations
-
 from pcsx.status.build import status_object
 from tests.pe.small import NOON, clone, cluster, history, operation, primitive
 

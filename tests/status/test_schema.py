@@ -1,7 +1,5 @@
 """Real statuses match their types and the manual's JSON Schema, and have no undeclared key."""
 
-from __future__ import annotations
-
 import json
 from datetime import UTC, datetime
 

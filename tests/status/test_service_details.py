@@ -1,7 +1,5 @@
 """The status shows each service's address, port, data and schedule, and its job's problems."""
 
-from __future__ import annotations
-
 from pcsx.cib.security.access import readable
 from pcsx.cib.security.subject import OBSERVER, Subject
 from pcsx.common.job_runs import new_backup_record

@@ -1,7 +1,5 @@
 """The archives of what the agents of each release have stored."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 from typing import Final

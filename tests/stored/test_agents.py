@@ -3,8 +3,6 @@
 `tests/machines/test_stored_services.py` runs the services on the same files.
 """
 
-from __future__ import annotations
-
 import uuid
 from pathlib import Path
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """The decisions that each release stored as pickles are converted once, and lose nothing."""
 
-from __future__ import annotations
-
 import json
 import os
 import pickle

@@ -1,7 +1,5 @@
 """A black-box test of real pcsx daemons: rounds of faults, healing and judgement. See README.md."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import random

@@ -1,7 +1,5 @@
 """An administrator who works during the faults, forces nothing, and finishes each task."""
 
-from __future__ import annotations
-
 import json
 import random
 import re
@@ -12,7 +10,7 @@ from collections.abc import Callable
 from tests.storm import hand_moves
 from tests.storm.lab import NOT_ANSWERED, Lab, Node, now
 
-Finish = Callable[[], bool]
+type Finish = Callable[[], bool]
 """Tries once to finish a task; returns whether it is finished."""
 TEMP = "resource create temp ocf:storm:Service op monitor interval=4s timeout=15s --no-default-ops"
 

@@ -1,7 +1,5 @@
 """Clients on every node, and their records: registers, locks, messages, attributes, the store."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import random

@@ -1,7 +1,5 @@
 """The cluster under test: how it is set up, and what it must look like once all is healed."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Iterable

@@ -1,7 +1,5 @@
 """A database administrator in the storm: mistakes, changes of parameters, backups and a restore."""
 
-from __future__ import annotations
-
 import contextlib
 import random
 import shutil

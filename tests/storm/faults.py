@@ -1,7 +1,5 @@
 """Faults. Each is a generator: it strikes, yields how long it lasts, and then heals."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import os
@@ -14,7 +12,7 @@ from collections.abc import Callable, Iterator
 from tests.storm.cluster import WATCHED, leader, running
 from tests.storm.lab import SERVICE, Lab, Node, now, spawn, until
 
-Lasting = Iterator[float]
+type Lasting = Iterator[float]
 MOMENTS = ("start", "stop", "promote", "demote", "migrate_to", "migrate_from", "off", "on")
 """Calls of agents that an aimed fault waits for."""
 

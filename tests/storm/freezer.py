@@ -4,8 +4,6 @@ A process that writes to a frozen file system cannot be killed, so neither it no
 would ever end. A helper outside of the run's namespaces therefore thaws what the run leaves frozen.
 """
 
-from __future__ import annotations
-
 import contextlib
 import fcntl
 import os

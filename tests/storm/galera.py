@@ -1,7 +1,5 @@
 """A run with the recipe `galera`: every server has every row that any server acknowledged."""
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import itertools
@@ -35,7 +33,7 @@ innodb_log_file_size=8M
 datadir={DATA}
 """
 _IDS = itertools.count(1)
-Outage = Callable[[Node], contextlib.AbstractContextManager[None]]
+type Outage = Callable[[Node], contextlib.AbstractContextManager[None]]
 
 
 def sql(node: Node, text: str, seconds: float = 10) -> str:

@@ -1,7 +1,5 @@
 """The administrator's move of a service by hand, while the cluster leaves it alone."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from tests.storm.cluster import follow

@@ -1,7 +1,5 @@
 """Each function yields the violations of a guarantee in docs/internals/ring.md."""
 
-from __future__ import annotations
-
 import itertools
 import re
 from collections import Counter

@@ -3,8 +3,6 @@
 `isolate` first gives the whole test namespaces of its own, so that nothing outlives it.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import select

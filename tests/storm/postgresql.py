@@ -1,7 +1,5 @@
 """A run with the recipe `postgresql`: no acknowledged row is lost, and one node is the primary."""
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import os

@@ -1,7 +1,5 @@
 """A run with the recipe `redis`: only faults lose writes, and only those that no survivor had."""
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import itertools

@@ -1,7 +1,5 @@
 """The course of a run, whatever the cluster serves: rounds, the wait after each, and the logs."""
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import random

@@ -1,7 +1,5 @@
 """A run with services that only record where they run, many clients, and an administrator."""
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import random

@@ -1,7 +1,5 @@
 """A run that is killed leaves no file system frozen."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

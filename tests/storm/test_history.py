@@ -1,7 +1,5 @@
 """The storm's history can be compared with the daemons' logs, whatever the host's clock does."""
 
-from __future__ import annotations
-
 import time
 
 from tests.storm import lab

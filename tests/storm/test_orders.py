@@ -1,7 +1,5 @@
 """The storm excuses a broken order only while the dependent service's node is in maintenance."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.storm.judge import ordered

@@ -1,7 +1,5 @@
 """The storm takes a server that does not answer for neither an empty one nor a healthy one."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from unittest.mock import MagicMock
 

@@ -1,7 +1,5 @@
 """A run with a replicated service and clients that write to it, whichever service that is."""
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import itertools

@@ -1,7 +1,5 @@
 """The agents' key follows the cluster key, and does not reveal it."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from unittest.mock import Mock
 

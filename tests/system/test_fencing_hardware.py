@@ -1,7 +1,5 @@
 """The search for a watchdog, in directories that imitate sysfs."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from pathlib import Path

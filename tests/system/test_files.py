@@ -1,7 +1,5 @@
 """An atomic write leaves the old file or the new one, and nothing else."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 from unittest.mock import Mock

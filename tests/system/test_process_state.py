@@ -1,7 +1,5 @@
 """The state of real processes."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Only a service of this machine is detected, and nothing that merely has its name."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess
@@ -15,7 +13,7 @@ from pcsx.system.processes import running_services
 from tests.waiting import until
 
 NAME = f"service-{os.getpid()}"
-Start = Callable[..., None]
+type Start = Callable[..., None]
 
 
 def has_process(name: str) -> bool:

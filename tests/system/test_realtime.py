@@ -1,7 +1,5 @@
 """Requesting real-time scheduling: each refusal is reported, and the process continues."""
 
-from __future__ import annotations
-
 import json
 import os
 import resource

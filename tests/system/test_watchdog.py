@@ -1,7 +1,5 @@
 """The watchdog device, with a pipe in its place. Anything else is refused with a reason."""
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import os

@@ -1,7 +1,5 @@
 """Helpers that `test_patterns.py` shares with other tests."""
 
-from __future__ import annotations
-
 from random import Random
 
 

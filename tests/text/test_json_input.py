@@ -1,7 +1,5 @@
 """Parsing untrusted JSON returns a usable value, or raises ValueError."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

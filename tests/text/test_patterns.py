@@ -1,7 +1,5 @@
 """User-supplied patterns match as in `re`, within a bounded number of steps."""
 
-from __future__ import annotations
-
 import re
 from random import Random
 

@@ -1,7 +1,5 @@
 """Detecting secrets, and removing them from texts and commands."""
 
-from __future__ import annotations
-
 import shlex
 
 import pytest

@@ -1,7 +1,5 @@
 """JSON is checked against the definition of its type, and becomes a value of that type."""
 
-from __future__ import annotations
-
 from enum import IntEnum
 from typing import Literal, NamedTuple, NotRequired, TypedDict
 

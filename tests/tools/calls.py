@@ -4,8 +4,6 @@ A line is a call. After `#` come the results that differ (status, output, cib) a
 reason in `REASONS`. All other results are equal.
 """
 
-from __future__ import annotations
-
 import shlex
 from typing import NamedTuple
 

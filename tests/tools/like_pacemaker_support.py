@@ -1,7 +1,5 @@
 """Helpers that `test_like_pacemaker.py` shares with other tests."""
 
-from __future__ import annotations
-
 import re
 from functools import cache
 from pathlib import Path

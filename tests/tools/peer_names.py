@@ -1,7 +1,5 @@
 """Run pcsx in this process under the name of a peer's command, on a CIB file."""
 
-from __future__ import annotations
-
 import io
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A running cluster in a file, with each kind of node and resource."""
 
-from __future__ import annotations
-
 from tests.pe import small
 from tests.pe.small import history
 

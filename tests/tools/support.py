@@ -1,7 +1,5 @@
 """Calls a tool as the daemon does."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from pcsx.tools import call as calls

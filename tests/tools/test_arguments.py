@@ -1,7 +1,5 @@
 """Each option of Pacemaker 2.1 and 3.0 is taken or refused by name, and is compared."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from pathlib import Path

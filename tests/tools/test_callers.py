@@ -1,7 +1,5 @@
 """The calls of SAP HANA's agents, Galera, booth and DRBD get the answers that these rely on."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from dataclasses import replace

@@ -1,8 +1,7 @@
 """cibadmin edits as Pacemaker's does: the same result and exit status."""
 
-from __future__ import annotations
-
 import pytest
+lazy from lxml import etree
 
 from pcsx.cib.document import Cib
 from pcsx.cib.pacemaker.pacemaker_diff import difference
@@ -60,7 +59,6 @@ def test_a_difference_is_applied_to_the_version_that_it_was_made_from():
     new = DOCUMENT.edited(lambda root: next(root.iter("rsc_location")).set("score", "9"))
     diff = difference(DOCUMENT.tree, new.tree)
     assert diff is not None
-    from lxml import etree
 
     text = etree.tostring(diff, encoding="unicode")
     assert call("--patch", "-X", text) == (0, ["l=9"])

@@ -1,7 +1,5 @@
 """The tools on a file give what Pacemaker's give, except where `calls.py` says why not."""
 
-from __future__ import annotations
-
 import io
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """pcsx called under other programs' names: arguments, output and exit status."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

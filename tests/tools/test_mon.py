@@ -1,7 +1,5 @@
 """crm_mon's sections, selections and counts are those of Pacemaker 2.1.5 for the same CIB."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

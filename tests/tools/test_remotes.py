@@ -1,7 +1,5 @@
 """How agents see remote nodes, guest nodes and those inside containers."""
 
-from __future__ import annotations
-
 from pcsx.tools.local.files import facts_of
 from tests.pe import small
 from tests.tools.support import answer

@@ -1,7 +1,5 @@
 """The lists of `crm_resource`, as Pacemaker 2.1.5 prints them for the same CIB."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """A compatibility command exits with 0 only if it has the effect of the peer's command."""
 
-from __future__ import annotations
-
 import pickle
 from dataclasses import replace
 

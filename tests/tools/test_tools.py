@@ -1,7 +1,5 @@
 """The tools that agents call: their arguments, their output, and what they change."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from pathlib import Path

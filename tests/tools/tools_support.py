@@ -1,7 +1,5 @@
 """Helpers that `test_tools.py` shares with other tests."""
 
-from __future__ import annotations
-
 from copy import deepcopy
 from typing import Any
 

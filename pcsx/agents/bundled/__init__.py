@@ -4,8 +4,6 @@ The agents are standalone programs that run as child processes under `/bin/sh` o
 their state under `PCSX_RUN_DIR`, so that several nodes can share one machine.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 TEST_AGENTS: Final = {"dummy": "dummy.sh", "http": "http.py", "stateful": "stateful.sh"}

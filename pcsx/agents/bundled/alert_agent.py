@@ -7,8 +7,6 @@ output then lists the addresses that need no retry, and the exit status says wha
 others.
 """
 
-from __future__ import annotations
-
 import hmac
 import ipaddress
 import json
@@ -25,15 +23,13 @@ from email.message import EmailMessage
 from email.policy import SMTP
 from email.utils import formatdate, getaddresses
 from http.client import HTTPException
-from typing import TYPE_CHECKING
 from urllib.error import HTTPError, URLError
 from urllib.parse import SplitResult, unquote, urlsplit
 from urllib.request import HTTPRedirectHandler, HTTPSHandler, Request, build_opener
 
-if TYPE_CHECKING:  # this program runs without pcsx on its path
-    from pcsx.common.history_model import IncidentMessage, MessagePart
+lazy from pcsx.common.history_model import IncidentMessage, MessagePart
 
-Options = Mapping[str, str]
+type Options = Mapping[str, str]
 
 RESPONSE_TIMEOUT_S = 20
 """The timeout for each response from a server."""

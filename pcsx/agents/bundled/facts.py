@@ -5,8 +5,6 @@ nothing, and runs only the programs that this file or a service lists. A client 
 daemon's request for running agents, which requires full write access.
 """
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import glob
@@ -21,6 +19,10 @@ import sys
 import zlib
 from collections.abc import Callable, Iterator
 from typing import Final
+lazy from importlib import import_module
+
+lazy from pcsx.catalog.tables import SERVICE_QUERIES, SERVICES
+lazy from pcsx.system.app_secrets import hide_app_secrets
 
 PATH: Final = f"{os.environ.get('PATH', '')}:/usr/sbin:/usr/bin:/sbin:/bin".lstrip(":")
 FILES_MAX: Final = 10_000
@@ -79,7 +81,7 @@ def _ignore_missing(name: str) -> Iterator[None]:
     """Ignore that *name* does not exist, but fail on other errors, which could hide a file."""
     try:
         yield
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         pass
     except OSError as error:
         # For an unprivileged user, an unreadable file counts as missing.
@@ -211,9 +213,6 @@ def _make_pcsx_importable() -> None:
 def inspect(request: str) -> object:
     """Answer `FOLDER TEXT` with the function `inspect` in that service's `agent/inspection.py`."""
     _make_pcsx_importable()
-    from importlib import import_module
-
-    from pcsx.catalog.tables import SERVICES
 
     folder, _, argument = request.partition(" ")
     if folder not in SERVICES:
@@ -227,7 +226,6 @@ def inspect(request: str) -> object:
 def _find_service_query(name: str) -> tuple[str, ...] | None:
     """Return the command *name* from the services' descriptions, which most calls do not need."""
     _make_pcsx_importable()
-    from pcsx.catalog.tables import SERVICE_QUERIES
 
     return SERVICE_QUERIES.get(name)
 
@@ -277,7 +275,6 @@ def _hide_secrets(name: str, output: str) -> str:
         return output
 
     _make_pcsx_importable()
-    from pcsx.system.app_secrets import hide_app_secrets
 
     return hide_app_secrets(output)
 

@@ -5,8 +5,6 @@ plugins. It reads their parameters from the environment, so that no password app
 line. A plugin cannot report a node's power state.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

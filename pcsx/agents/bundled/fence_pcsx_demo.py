@@ -12,8 +12,6 @@ directory, with lines of `key=value`:
 DIRECTORY/agents, because a machine's `/run` is empty after a power cut. *on* sets the switch.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

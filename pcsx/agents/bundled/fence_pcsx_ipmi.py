@@ -5,10 +5,11 @@ variables, cannot open another after one has ended, and cannot be interrupted. T
 the timeout.
 """
 
-from __future__ import annotations
-
 import os
 import sys
+
+lazy from pyghmi.exceptions import PyghmiException
+lazy from pyghmi.ipmi.command import Command
 
 sys.path.append(os.path.dirname(os.path.abspath(__file__)))
 TYPE_CHECKING = False
@@ -36,8 +37,6 @@ class Bmc:
         port = options.get("ipport", "623")
         if not port.isdigit():
             raise FenceError(f"'{port}' is not a valid port")
-        from pyghmi.exceptions import PyghmiException  # takes 0.2 s, and metadata needs none
-        from pyghmi.ipmi.command import Command
 
         self._expected_errors = (PyghmiException, OSError, TypeError, ValueError, KeyError)
         self._endpoint = f"{options['ip']} port {port}"

@@ -7,8 +7,6 @@ error or SIGTERM, because a BMC allows only a few and keeps an abandoned one for
 The agent uses only the standard library, so it works with every Python that pcsx runs on.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import json
@@ -341,7 +339,7 @@ def _parse_date(text: str) -> float | None:
     try:
         fields = parsedate_tz(text)
         return None if fields is None else mktime_tz(fields)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
 
 

@@ -10,12 +10,11 @@ succeeds only after the state has been read as off twice. *reboot* requires a ve
 does not fail if the *on* that follows does.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import sys
 import time
+lazy from threading import Thread
 
 TYPE_CHECKING = False  # importing it from `typing` would be slow
 if TYPE_CHECKING:
@@ -389,8 +388,6 @@ def password_of(options: Mapping[str, str]) -> str:
 
 def wait_at_most(seconds: float, work: Callable[[], None]) -> None:
     """Call *work*, which may never return, and wait for it no longer than *seconds*."""
-    from threading import Thread
-
     worker = Thread(target=work, daemon=True)
     worker.start()
     worker.join(seconds)

@@ -8,8 +8,6 @@ script and module, and carries four descriptors: a control socket, the call, std
 fork's wait status is sent to the control socket.
 """
 
-from __future__ import annotations
-
 import functools
 import gc
 import json

@@ -5,19 +5,16 @@ running, which answers every GET request with a fixed text or with files from a 
 address and port are bound exclusively, so that two instances cannot run unnoticed on one machine.
 """
 
-from __future__ import annotations
-
 import os
 import select
 import signal
 import socket
 import sys
 import time
+lazy from collections.abc import Mapping
+lazy from typing import Any, NoReturn
 
 TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-    from typing import Any, NoReturn
 
 METADATA = """<?xml version="1.0"?>
 <resource-agent name="http" version="1.0">

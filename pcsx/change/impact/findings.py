@@ -1,7 +1,5 @@
 """Turn the impact of an operation into errors, which `--force` overrides, and warnings."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 

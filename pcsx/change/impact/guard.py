@@ -1,7 +1,5 @@
 """Simulate an operation with the faults that the nodes report for it, and return the findings."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import replace
 from typing import Final, NamedTuple
@@ -16,6 +14,12 @@ from pcsx.change.rules.deletions import likely_renames
 from pcsx.cib.changes.change_reach import pending_after_maintenance
 from pcsx.cib.security.access import HIDDEN_DIGEST
 from pcsx.errors import Finding, PcsxError, Severity
+lazy from pcsx.change.impact.present_faults import (
+    reported_faults,
+    reported_late_checks,
+    unusable_standbys,
+)
+lazy from pcsx.readiness.decoding import decode_facts
 
 _IS_PARTIAL: Final = f"not(status/node_state) or status//@op-digest='{HIDDEN_DIGEST}'"
 """Whether ACLs hide the state of the resources, or some of their settings."""
@@ -94,13 +98,6 @@ def _ask_for_faults(
     change: PendingChange, operation: PlannedOperation, starts: Collection[Place]
 ) -> tuple[NodeFaults, list[Finding], Collection[Place]]:
     """Have the nodes check *starts*; return their faults, warnings, and what stays unknown."""
-    from pcsx.change.impact.present_faults import (
-        reported_faults,
-        reported_late_checks,
-        unusable_standbys,
-    )
-    from pcsx.readiness.decoding import decode_facts
-
     # A node that is to be fenced may be unable to answer, and the fencing must not wait for it.
     asked = set() if operation.fenced else {id for id, _ in starts}
     try:

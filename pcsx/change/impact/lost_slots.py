@@ -1,7 +1,5 @@
 """Find the logical replication slots that a switchover would drop, by what the instances report."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from typing import NamedTuple
 

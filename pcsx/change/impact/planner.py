@@ -11,8 +11,6 @@ compared with up to three other simulations:
 - `at_best`, without the faults that are only suspected: an outage that remains is *certain*.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import field, replace

@@ -1,7 +1,5 @@
 """Read from the status the faults that matter to a planned operation."""
 
-from __future__ import annotations
-
 from pcsx.change.impact.rehearsal import Place, StartFault
 from pcsx.common.assessment import Grade
 from pcsx.common.readiness_model import ReadinessFacts

@@ -4,8 +4,6 @@ The scheduler plans, its actions are carried out on a copy of the CIB, and it pl
 would. So `on-fail`, fatal errors and dependencies have the effect that they have in the cluster.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from datetime import datetime

@@ -5,8 +5,6 @@ a plain order constraint it stops the other one anyway, as Pacemaker's does, and
 a file system that an unmanaged database is using.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import NamedTuple
 

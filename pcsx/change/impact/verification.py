@@ -4,8 +4,6 @@ A command waits for and judges only the resources in its `Scope`. A *part* is a 
 in one role, started or promoted.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from datetime import datetime
 from typing import Final, NamedTuple

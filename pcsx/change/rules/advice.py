@@ -4,8 +4,6 @@ All findings are warnings, because agents can differ between nodes. The rules fo
 stricter (`parameters.py`), and refuse most of the same mistakes if the change introduces them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 

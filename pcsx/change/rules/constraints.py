@@ -1,7 +1,5 @@
 """Check constraints and fencing levels as `constraint` and `stonith level add` do."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from itertools import combinations
 

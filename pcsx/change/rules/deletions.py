@@ -1,9 +1,6 @@
 """Check the deletion or renaming of resources. The guard reports the interruptions."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterator, Set
-from typing import TYPE_CHECKING
 
 from pcsx.catalog.tables import GUEST_AGENTS
 from pcsx.change.facts import PendingChange, active_instances
@@ -15,11 +12,14 @@ from pcsx.cib.resources.drbd_fences import fences_of, with_fences_of
 from pcsx.cib.resources.left_alone import left_alone
 from pcsx.errors import Finding
 from pcsx.text.listing import listed
+lazy from pcsx.cib.changes.running_state import records_of
+lazy from pcsx.cib.resources.named_services import find_replacements, service_ids
+lazy from pcsx.cib.resources.removals import removal_of
+lazy from pcsx.pe.model import WorkingSet
+lazy from pcsx.readiness.candidates import Candidates
+lazy from pcsx.readiness.start_checks import provides_storage
 
-if TYPE_CHECKING:
-    from pcsx.pe.model import WorkingSet
-
-Locations = dict[str, str]
+type Locations = dict[str, str]
 """The nodes on which each running resource is active, as text."""
 
 
@@ -48,8 +48,6 @@ def check_deletions(change: PendingChange) -> Iterator[Finding]:
 
 def likely_renames(base: Cib, new: Cib) -> dict[str, str]:
     """Return the likely new name of each removed resource: an added one with the same agent."""
-    from pcsx.cib.resources.removals import removal_of
-
     removal = removal_of(base, new)
     by_agent = {read.agent_of(new, id): id for id in removal.added}
     by_definition = {_definition(new, id): id for id in removal.added}
@@ -70,7 +68,6 @@ def _duplicated_services(change: PendingChange) -> Iterator[Finding]:
     new = change.new
     if not base.holds("status") or cluster_options(new).stop_removed_resources:
         return
-    from pcsx.cib.resources.named_services import find_replacements, service_ids
 
     configured = service_ids(new)
     if not (added := configured - service_ids(base)):
@@ -104,8 +101,6 @@ def _lifted_fences(base: Cib, new: Cib) -> Iterator[Finding]:
 
 def _lost_records(base: Cib, renamed: dict[str, str]) -> Iterator[Finding]:
     """Yield an error for each renamed resource whose agent keeps records under the old name."""
-    from pcsx.cib.changes.running_state import records_of
-
     owners = {record.owner for record in records_of(base).values()} if renamed else set()
     for id in sorted(owners & renamed.keys()):
         # Without its record, the agent could promote a replica that has fallen behind.
@@ -171,9 +166,6 @@ def _lost_storage(
 
     The constraints are deleted with it, so the guard expects them to keep running.
     """
-    from pcsx.readiness.candidates import Candidates
-    from pcsx.readiness.start_checks import provides_storage
-
     resources = (rsc for id in gone for rsc in work.by_base_id.get(id, ()))
     if not any(provides_storage(each) for rsc in resources for each in rsc.primitives()):
         return

@@ -1,7 +1,5 @@
 """Refuse `requires=nothing` for storage and databases, and warn where it is not enough."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from pcsx.change.facts import PendingChange
@@ -9,13 +7,13 @@ from pcsx.cib.document import Cib
 from pcsx.cib.properties.cluster_options import cluster_options
 from pcsx.errors import Finding
 from pcsx.text.listing import listed
+lazy from pcsx.cib.resources.duplicable import read_declarations
 
 
 def check_declarations(change: PendingChange) -> Iterator[Finding]:
     """Yield findings for the resources that are newly declared as duplicable, but cannot be."""
     if change.new.tree.find("configuration//nvpair[@name='requires']") is None:
         return
-    from pcsx.cib.resources.duplicable import read_declarations  # slow to load and rarely needed
 
     before = read_declarations(change.base)
     after = read_declarations(change.new)
@@ -33,8 +31,6 @@ def check_declarations(change: PendingChange) -> Iterator[Finding]:
 
 def check_fenced_duplicates(cib: Cib) -> Iterator[Finding]:
     """Yield a warning for each service that can run twice, although *cib* has fencing on."""
-    from pcsx.cib.resources.duplicable import read_declarations  # slow to load and rarely needed
-
     if not cluster_options(cib).fencing_enabled:
         return
 

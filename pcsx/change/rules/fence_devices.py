@@ -3,10 +3,7 @@
 The code that reads devices is slow to load, so each rule imports it only once it is needed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
 from pcsx.change.facts import PendingChange
 from pcsx.cib.document import Cib
@@ -18,9 +15,10 @@ from pcsx.cib.resources.agents import agents_of
 from pcsx.common.fencing_hardware import ENABLE_COMMAND
 from pcsx.errors import Finding
 from pcsx.text.listing import listed
-
-if TYPE_CHECKING:
-    from pcsx.cib.nodes.fencing import Devices
+lazy from pcsx.cib.nodes.fence_reach import static_names
+lazy from pcsx.cib.nodes.fencing import WATCHDOG_AGENT, Devices, devices_of
+lazy from pcsx.cib.resources.duplicable import read_declarations
+lazy from pcsx.readiness.shared_switches import find_shared_switches
 
 
 def check_recovery(change: PendingChange) -> Iterator[Finding]:
@@ -28,8 +26,6 @@ def check_recovery(change: PendingChange) -> Iterator[Finding]:
 
     This is no error, because scripts often enable fencing before they create a device.
     """
-    from pcsx.cib.nodes.fencing import devices_of
-
     base = change.base
     new = change.new
     before = devices_of(base)
@@ -47,8 +43,6 @@ def check_recovery(change: PendingChange) -> Iterator[Finding]:
     elif exposed := sorted(find_unfenceable(after, nodes) - find_unfenceable(before, nodes)):
         text = f"no device can fence {listed(exposed)}, so services will not fail over from there"
     elif before.enabled and not after.enabled and len(members_of(new)) == 2:
-        from pcsx.cib.resources.duplicable import read_declarations
-
         options = cluster_options(new)
         runs_alone = options.unsafe_two_node and options.no_quorum_policy is QuorumPolicy.IGNORE
         runs_alone |= read_declarations(new).covers_all_services
@@ -62,8 +56,6 @@ def check_recovery(change: PendingChange) -> Iterator[Finding]:
 
 def check_watchdog_device(change: PendingChange) -> Iterator[Finding]:
     """Warn about a new `fence_watchdog` device, which only selects among armed watchdogs."""
-    from pcsx.cib.nodes.fencing import WATCHDOG_AGENT
-
     agent = ("stonith", "", WATCHDOG_AGENT)
     is_new = agent in agents_of(change.new) and agent not in agents_of(change.base)
     if is_new and not cluster_options(change.new).watchdog_timeout_ms:
@@ -106,8 +98,6 @@ def _lacks_devices(fencing: Devices) -> bool:
 
 def find_unfenceable(fencing: Devices, nodes: list[str]) -> set[str]:
     """Return those of the *nodes* that no device or watchdog covers, if fencing is on."""
-    from pcsx.cib.nodes.fence_reach import static_names
-
     # A device without a list of hosts may be able to fence any node.
     covered = {node for device in fencing.devices for node in static_names(device) or nodes}
     covered |= {node for node in nodes if fencing.watchdog_ms(node)}
@@ -133,7 +123,5 @@ def check_shared_switches(new: Cib, old: Cib | None = None) -> Iterator[Finding]
 def _shared_switches(cib: Cib) -> dict[frozenset[str], str]:
     if cib.tree.find("configuration/resources//*[@class='stonith']") is None:
         return {}
-    from pcsx.cib.nodes.fencing import devices_of
-    from pcsx.readiness.shared_switches import find_shared_switches
 
     return find_shared_switches(devices_of(cib), {*node_names(cib), *implied_nodes(cib)})

@@ -1,18 +1,16 @@
 """Warnings about valid settings that defeat fencing, get a node fenced, or stop a service."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Final
+from typing import Final
+lazy from difflib import get_close_matches
 
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.read import node_names
 from pcsx.cib.resources.resource_structure import promotables
 from pcsx.errors import Finding
 from pcsx.values import parse_bool, parse_duration_ms
-
-if TYPE_CHECKING:
-    from pcsx.cib.nodes.fencing import Device
+lazy from pcsx.cib.nodes.fencing import Device, devices_of
+lazy from pcsx.cib.nodes.remote import implied_nodes
 
 _TIMEOUT_MIN_MS: Final = 1000
 _NON_FENCING_ACTIONS: Final = ("on", "monitor", "status", "list", "metadata")
@@ -69,7 +67,6 @@ def _short_timeouts(cib: Cib) -> Iterator[tuple[str, str]]:
 def _fence_settings(cib: Cib) -> Iterator[tuple[str, str]]:
     if cib.tree.find("configuration/resources//primitive[@class='stonith']") is None:
         return
-    from pcsx.cib.nodes.fencing import devices_of
 
     for device in devices_of(cib).devices:
         yield from ((device.id, f"{device.id} {fault}") for fault in _device_faults(device))
@@ -104,9 +101,6 @@ def _rule_typos(cib: Cib) -> Iterator[tuple[str, str]]:
     expressions = cib.tree.findall("configuration/constraints//expression")
     if not expressions:
         return
-    from difflib import get_close_matches  # slow to load and rarely needed
-
-    from pcsx.cib.nodes.remote import implied_nodes
 
     nodes = {name.lower() for name in (*node_names(cib), *implied_nodes(cib))}
     for expression in expressions:

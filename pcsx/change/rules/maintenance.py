@@ -1,7 +1,5 @@
 """Check a change with which the cluster resumes managing nodes or resources."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from pcsx.change.facts import PendingChange, active_instances
@@ -14,6 +12,7 @@ from pcsx.common.beside_pacemaker import ADVICE, describe_conflict
 from pcsx.errors import Finding
 from pcsx.text.listing import listed
 from pcsx.values import RoleName, parse_role, parse_score
+lazy from pcsx.pe.model import Role
 
 
 def check_end_of_maintenance(change: PendingChange) -> Iterator[Finding]:
@@ -78,7 +77,6 @@ def check_held_dependents(change: PendingChange) -> Iterator[Finding]:
     managed_again = set(left_alone(base)) - unmanaged if unmanaged else set()
     if not managed_again:
         return
-    from pcsx.pe.model import Role
 
     work = change.read_state()
     for colocation in colocations:

@@ -1,10 +1,9 @@
 """Findings about changes that are valid, but are almost always a mistake."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
+lazy from difflib import get_close_matches
 
 from pcsx.change.facts import PendingChange, active_instances
 from pcsx.change.intent import Intent, Origin
@@ -18,6 +17,7 @@ from pcsx.cib.resources.health_checks import configured
 from pcsx.cib.resources.virtual_ips import virtual_ips
 from pcsx.errors import Finding, Severity, added_findings
 from pcsx.text.listing import listed
+lazy from pcsx.cib.evaluate import integer_of
 
 _DEFAULT_PORTS = {"http": {"80"}, "https": {"443"}}
 _REFUSED = ("hazard", "meta-unknown")
@@ -100,8 +100,6 @@ def _endpoints(texts: Iterable[str]) -> set[str]:
 def find_mistakes(cib: Cib) -> Iterator[Finding]:
     """Yield all warnings for *cib*."""
     for pair in cib.tree.iterfind(".//utilization/nvpair"):
-        from pcsx.cib.evaluate import integer_of  # slow to load
-
         if integer_of(value := pair.get("value")) is None:
             name = pair.get("name", "")
             text = f"the utilization value {name}={value} is not an integer, and is treated as 0"
@@ -143,8 +141,6 @@ def _misspelt_meta(cib: Cib) -> Iterator[Finding]:
         for pair in pairs.iterchildren("nvpair")
     }
     for name in sorted(names - set(META)):
-        from difflib import get_close_matches  # slow to load and rarely needed
-
         if similar := get_close_matches(name, META, 1, 0.85):
             text = f"the meta attribute {name} has no effect. Did you mean: {similar[0]}?"
             yield Finding.warning("meta-unknown", name, text)

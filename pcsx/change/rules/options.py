@@ -1,9 +1,8 @@
 """Check cluster properties as `property set` does, and options that are set twice."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
+lazy from difflib import get_close_matches
 
 from pcsx.cib.document import Cib
 from pcsx.cib.properties.cluster_options import cluster_options
@@ -57,8 +56,6 @@ def _settings(cib: Cib) -> list[Setting]:
 
 def _check_unknown(setting: Setting) -> Iterator[Finding]:
     """Refuse an unknown property, unless it is in another program's set and not a typo."""
-    from difflib import get_close_matches  # slow to load and rarely needed
-
     name = setting.name
     if setting.block.get("id") == BOOTSTRAP or get_close_matches(name, CLUSTER, 1, 0.85):
         text = f"{name} is not a cluster property"

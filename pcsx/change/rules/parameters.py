@@ -1,10 +1,9 @@
 """Check the parameters of a resource. The messages match pcs, because scripts search for them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Final
+lazy from ipaddress import ip_address
 
 from pcsx.agents.metadata import AgentDescription
 from pcsx.agents.names import AgentName
@@ -244,8 +243,6 @@ def _is_netmask(params: Mapping[str, str]) -> bool:
 
 
 def _is_ip(text: str) -> bool:
-    from ipaddress import ip_address  # slow to load
-
     try:
         ip_address(re.sub(r"\b0+(?=\d)", "", text))
     except ValueError:

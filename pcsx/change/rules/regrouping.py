@@ -1,7 +1,5 @@
 """Check how a change to groups and clones affects constraints and running resources."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from pcsx.change.facts import PendingChange
@@ -11,6 +9,7 @@ from pcsx.cib.elements import CONSTRAINTS, RESOURCES
 from pcsx.cib.resources.resource_structure import promotables
 from pcsx.errors import Finding
 from pcsx.values import INFINITY, parse_score
+lazy from pcsx.cib.changes.running_state import records_of
 
 
 def check_groups(change: PendingChange) -> Iterator[Finding]:
@@ -31,8 +30,6 @@ def check_uncloned_databases(change: PendingChange) -> Iterator[Finding]:
     base = change.base
     new = change.new
     if uncloned := set(promotables(base.tree)) - set(promotables(new.tree)):
-        from pcsx.cib.changes.running_state import records_of
-
         owners = {record.owner for record in records_of(base).values()}
         for id in sorted(uncloned & owners & _resources(new).keys()):
             text = f"{id} would no longer be promotable, so the service would have no primary"

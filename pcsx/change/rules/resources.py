@@ -1,7 +1,5 @@
 """Check new and changed resources against their agents, as `resource create` and `update` do."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Final, NamedTuple

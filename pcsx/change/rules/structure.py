@@ -1,7 +1,5 @@
 """Check that the new configuration is valid, as the leader and the single commands would."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from pcsx.change.facts import PendingChange
@@ -12,6 +10,7 @@ from pcsx.cib.nodes.remote import check_remote
 from pcsx.cib.validation.change_check import check_change
 from pcsx.cib.validation.clone_checks import check_promotable_agents
 from pcsx.errors import Finding, added_findings
+lazy from pcsx.change.rules import advice, constraints, options, resources
 
 
 def check_structure(change: PendingChange) -> Iterator[Finding]:
@@ -37,7 +36,6 @@ def check_definitions(change: PendingChange) -> Iterator[Finding]:
     """Yield for a text or a file the findings that commands report for their arguments."""
     if change.origin not in (Origin.TEXT, Origin.XML):
         return
-    from pcsx.change.rules import advice, constraints, options, resources  # commands need none
 
     base = change.base
     new = change.new

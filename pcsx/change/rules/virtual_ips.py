@@ -5,13 +5,11 @@ it then removes the address, so the node is cut off and fenced. A virtual IP wit
 BMC or the witness would intercept their traffic.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from functools import lru_cache
 from ipaddress import ip_network
 from itertools import product
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pcsx.change.facts import PendingChange, ReviewFacts
 from pcsx.cib.document import Cib
@@ -25,10 +23,8 @@ from pcsx.cib.resources.virtual_ips import (
     virtual_ips,
 )
 from pcsx.errors import Finding, NotAuthorised, PcsxError, Severity
-
-if TYPE_CHECKING:
-    from pcsx.common.status_model import DaemonNode
-    from pcsx.readiness.machine.facts import InterfaceAddress
+lazy from pcsx.common.status_model import DaemonNode
+lazy from pcsx.readiness.machine.facts import InterfaceAddress
 
 KEEPALIVED_GUIDE: Final = 'See "Migrate from keepalived" in the manual (docs/migrate/keepalived.md)'
 _ROUTE_NODES_MAX: Final = 3

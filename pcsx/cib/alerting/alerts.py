@@ -1,7 +1,5 @@
 """Read the alerts of a CIB as plain values: the agents to call, their recipients and filters."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The alert agents that ship with pcsx: their paths and options, and the validation of both."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Final
 

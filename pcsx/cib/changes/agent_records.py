@@ -4,8 +4,6 @@ The CIB does not say who wrote a value, so the records of known agents are recog
 names. `running_state.py` defines what happens to records, and `controls.py` who may write them.
 """
 
-from __future__ import annotations
-
 import re
 from functools import cached_property
 from typing import Final

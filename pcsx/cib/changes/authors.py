@@ -1,7 +1,5 @@
 """Tell changes made by a person from automatic ones, by the client name stored in the log."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

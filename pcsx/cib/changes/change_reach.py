@@ -1,7 +1,5 @@
 """Tell quickly, without the scheduler, whether a change could affect a running resource."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from lxml import etree

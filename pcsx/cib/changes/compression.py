@@ -6,8 +6,6 @@ that is nearly all of them. This works because fully flushed deflate streams can
 and their Adler-32 checksums can be combined.
 """
 
-from __future__ import annotations
-
 import zlib
 from typing import Final, NamedTuple
 

@@ -5,8 +5,6 @@ whether anything would change. The order of name-value pairs and operations does
 order within groups and resource sets does.
 """
 
-from __future__ import annotations
-
 from copy import deepcopy
 from typing import Final
 

@@ -7,8 +7,6 @@ changes to other parts are preserved. Undo skips what agents and the cluster its
 daemon stores the history on disk.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable
 from typing import Final, NamedTuple
@@ -24,6 +22,7 @@ from pcsx.cib.resources import drbd_fences
 from pcsx.common.lean import dataclass
 from pcsx.errors import Conflict, Failed
 from pcsx.text import released_texts
+lazy from pcsx.cib.changes.running_state import with_records_of
 
 CHANGES_MAX: Final = 2000
 """Default maximum number of changes."""
@@ -275,7 +274,6 @@ class ChangeHistory:
 
         Values that agents have written since are kept, and so are their records.
         """
-        from pcsx.cib.changes.running_state import with_records_of  # slow to load and rarely needed
 
         def with_records(cib: Cib, source: Cib) -> Cib:
             return with_records_of(cib, source, lambda: self.names_written_by_agents(present)).cib

@@ -1,7 +1,5 @@
 """Report what a replacement of the configuration has done about the agents' records."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from pcsx.cib.changes.running_state import CLUSTER_FACTS, RecordKey, Replacement

@@ -5,8 +5,6 @@ its nearest ancestor that exists. A value is therefore withheld from all version
 that a client can still rewind the configuration that it sees with the patches that it gets.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 from typing import Final
@@ -21,9 +19,9 @@ from pcsx.cib.security.secrets import withhold_secrets
 from pcsx.cib.security.subject import Subject
 from pcsx.text.redact import HIDDEN, outline_of
 
-_Step = tuple[str, str]
+type _Step = tuple[str, str]
 """The tag and the id of an element."""
-_Path = tuple[_Step, ...]
+type _Path = tuple[_Step, ...]
 """The steps from the root down to an element."""
 _SECTIONS: Final = (".", "configuration", "configuration/*")
 """The elements that are unique although they have no id."""

@@ -7,12 +7,10 @@ changes. `rebase` and `merge` tolerate concurrent changes, and raise `Conflict` 
 same element. Permissions are checked in `change_rights.py`, and the result in `check.py`.
 """
 
-from __future__ import annotations
-
 import json
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from lxml import etree
 
@@ -54,7 +52,6 @@ _FREE_TEXT: Final = ("value", "options", "run-command")
 """Attributes that may contain a secret. A conflict does not show their values."""
 
 _FORMAT: Final = 1
-_T = TypeVar("_T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -701,7 +698,7 @@ def _key_from(value: Any) -> Key:
     return (_expect_type(str, tag), _expect_type(str, name), _expect_type(int, number))
 
 
-def _expect_type(kind: type[_T], value: Any) -> _T:
+def _expect_type[T](kind: type[T], value: Any) -> T:
     if not isinstance(value, kind):
         raise ValueError(f"{value!r} is not a {kind.__name__}")
     return value

@@ -5,8 +5,6 @@ the nodes' states) into small parts, and omits what has not changed since the la
 worker, `CibMirror` applies these parts to a single CIB, which it modifies in place.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from typing import Final
@@ -58,7 +56,7 @@ class NodeChanged:
     deleted_ids: tuple[str, ...] = ()
 
 
-Part = Configured | StateRoot | NodeChanged
+type Part = Configured | StateRoot | NodeChanged
 
 
 class UpdateWriter:

@@ -10,13 +10,11 @@ after all accepted changes. The ring distributes and stores the entries. The che
 passed in as arguments.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import asdict, fields
 from functools import cache
-from typing import Any, ClassVar, Final, TypeVar, cast
+from typing import Any, ClassVar, Final, cast
 
 from pcsx.cib.changes.patch import (
     BOOKKEEPING,
@@ -37,8 +35,6 @@ from pcsx.errors import Conflict, Failed, Finding, PcsxError, Refused, Severity
 
 SESSIONS_MAX: Final = 1024
 """Number of clients whose last result is stored. Those with the oldest results are dropped."""
-
-_T = TypeVar("_T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,7 +116,7 @@ class Diverged(PcsxError):
         return f"at {self.version} the CIB has digest {self.found}, not {self.expected}"
 
 
-Check = Callable[[Cib, Cib, Proposal, Sequence[ChangedElement] | None], Sequence[Finding]]
+type Check = Callable[[Cib, Cib, Proposal, Sequence[ChangedElement] | None], Sequence[Finding]]
 """Checks a proposal: the CIB before and after it, and the only changed children, if known.
 
 An error refuses the proposal unless its author forces it.
@@ -429,11 +425,11 @@ def _stamp_version(tip: Cib, new: Cib, proposal: Proposal, author: str) -> Cib:
 
 
 @cache
-def _types_of(cls: Any) -> dict[str, str]:
-    return {field.name: str(field.type) for field in fields(cls)}
+def _types_of(cls: Any) -> dict[str, object]:
+    return {field.name: field.type for field in fields(cls)}
 
 
-def _from_json(cls: type[_T], value: Any) -> _T:
+def _from_json[T](cls: type[T], value: Any) -> T:
     """Create the dataclass *cls* from JSON. Raise `Refused` if names or types are invalid."""
     types = _types_of(cast(Any, cls))
     if not isinstance(value, dict) or value.keys() != types.keys():
@@ -441,15 +437,19 @@ def _from_json(cls: type[_T], value: Any) -> _T:
     return cls(**{name: _decode_field(cls, types[name], name, value[name]) for name in types})
 
 
-def _decode_field(cls: Any, kind: str, name: str, value: Any) -> Any:
-    match kind, value:
-        case "Version", {"admin_epoch": int(), "epoch": int(), "num_updates": int()}:
+def _decode_field(cls: Any, kind: object, name: str, value: Any) -> Any:
+    match value:
+        case {"admin_epoch": int(), "epoch": int(), "num_updates": int()} if kind is Version:
             return Version(value["admin_epoch"], value["epoch"], value["num_updates"])
-        case ("bytes", str()):
+        case str() if kind is bytes:
             return value.encode("utf-8", "replace")
-        case ("str", str()) | ("int", int()) | ("bool", bool()):
+        case str() if kind is str:
             return value
-        case "tuple[str, ...]", list() | tuple() if all(isinstance(v, str) for v in value):
+        case int() if kind is int:
+            return value
+        case bool() if kind is bool:
+            return value
+        case [*items] if kind == tuple[str, ...] and all(isinstance(item, str) for item in items):
             return tuple(value)
     raise _unreadable(cls.__name__.lower(), f"{name} is {value!r:.60}")
 

@@ -18,8 +18,6 @@ Besides the agents' records, the properties in which the cluster describes itsel
 A guest's current disk images are part of its definition, which `services/vm/image_rules.py` guards.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator
 from copy import deepcopy
 from enum import Enum
@@ -61,7 +59,7 @@ _RESTART_PREFIX: Final = "pcsx-restart-"
 """Begins the name of a restarting daemon's mark, and the id of the maintenance that it sets."""
 _UNFENCING: Final = frozenset(("#node-unfenced", "#digests-all", "#digests-secure"))
 
-AgentNames = Callable[[], Collection[str]]
+type AgentNames = Callable[[], Collection[str]]
 """Returns the names of the properties and node attributes that agents are known to have written.
 
 This finds the records of agents that `agent_records.py` does not know. It reads the change history,

@@ -5,8 +5,6 @@ after the patch has been applied. An agent's value survives along with its set, 
 is deleted.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from copy import deepcopy
 from typing import Final

@@ -6,8 +6,6 @@ permanent. A setting is found again after its set has gained other options, or i
 moved into a group. A setting that somebody has overwritten is left alone.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import Final

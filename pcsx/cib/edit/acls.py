@@ -1,7 +1,5 @@
 """Edit ACLs: roles with their permissions, and the users and groups that have those roles."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Edit alerts (programs that the cluster calls on events) and their recipients."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import field
 

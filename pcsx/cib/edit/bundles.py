@@ -1,7 +1,5 @@
 """Edit bundles: containers started by the cluster, with their network, storage and settings."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import field, replace

@@ -3,8 +3,6 @@
 `pcsx.cib.resources.health_checks` explains how health checks are stored.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from copy import deepcopy
 from itertools import count

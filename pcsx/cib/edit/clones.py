@@ -1,7 +1,5 @@
 """Turn a resource into a clone, and back."""
 
-from __future__ import annotations
-
 from lxml import etree
 
 from pcsx.cib.document import Cib
@@ -24,11 +22,11 @@ from pcsx.cib.edit.tree import (
     resource,
     section,
 )
+lazy from pcsx.cib.edit import references
 
 
 def clone(cib: Cib, id: str, clone_id: str, meta: Pairs) -> Cib:
     """Return *cib* with a clone of the primitive or group *id*. Constraints then name the clone."""
-    from pcsx.cib.edit import references
 
     def change(conf: Element) -> None:
         element = resource(conf, id)
@@ -92,8 +90,6 @@ def unclone(cib: Cib, id: str) -> Cib:
     """
 
     def change(conf: Element) -> None:
-        from pcsx.cib.edit import references
-
         element = resource(conf, id)
         if element is None:
             raise no_such(conf, "resource", id)

@@ -1,7 +1,5 @@
 """Confine a clone, or only its promoted role, to one node."""
 
-from __future__ import annotations
-
 from lxml import etree
 
 from pcsx.cib.document import Cib

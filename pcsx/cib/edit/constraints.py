@@ -3,8 +3,6 @@
 Ids and error messages are the same as pcs's. Resource sets are in `sets.py`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from itertools import combinations

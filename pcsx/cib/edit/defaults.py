@@ -3,8 +3,6 @@
 *kind* is the section to edit, `RESOURCES` or `OPERATIONS`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

@@ -4,8 +4,6 @@ Deleting the last member deletes its group, and deleting the content of a clone 
 bundle remains.
 """
 
-from __future__ import annotations
-
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import references
 from pcsx.cib.edit.missing import no_such

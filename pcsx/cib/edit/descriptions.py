@@ -1,7 +1,5 @@
 """Read and set the description of an element, a free text that has no effect on the cluster."""
 
-from __future__ import annotations
-
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.missing import no_such
 from pcsx.cib.edit.tree import Element, edited, refuse

@@ -1,7 +1,5 @@
 """Groups: add, remove and move members; a group without members is deleted."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from lxml import etree
@@ -23,6 +21,7 @@ from pcsx.cib.edit.tree import (
     section,
 )
 from pcsx.errors import Finding, Refused
+lazy from pcsx.cib.edit import references
 
 
 def add(cib: Cib, id: str, member_ids: Sequence[str], *, before: str = "", after: str = "") -> Cib:
@@ -153,8 +152,6 @@ def _create_group(conf: Element, id: str) -> Element:
 
 def _delete_empty_group(conf: Element, group: Element) -> None:
     """Delete a group that lost its last member, and its clone. Refuse if others refer to it."""
-    from pcsx.cib.edit import references
-
     outer = parent_resource(group)
     to_delete = [group] if outer is None else [group, outer]
     for element in to_delete:
@@ -215,8 +212,6 @@ def ungroup(cib: Cib, id: str, member_ids: Sequence[str] = ()) -> Cib:
 
 
 def _drop_references(conf: Element, id: str) -> None:
-    from pcsx.cib.edit import references
-
     references.drop(conf, id)
 
 

@@ -1,7 +1,5 @@
 """Fencing levels: sets of devices that fence a node together, tried one level after the other."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from lxml import etree

@@ -1,7 +1,5 @@
 """Build "no such resource" errors and the like, with suggestions of similar ids."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from lxml import etree

@@ -4,8 +4,6 @@ They have Pacemaker's ids: `cli-prefer-RESOURCE` and `cli-ban-RESOURCE-on-NODE`.
 lifetime has a rule with a date expression.
 """
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 from typing import Final
 

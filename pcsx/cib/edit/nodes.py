@@ -1,7 +1,5 @@
 """Edit nodes: their entries, permanent attributes (including standby) and utilization."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from typing import Final

@@ -5,8 +5,6 @@ written. `OCF_CHECK_LEVEL` becomes a parameter of the operation. A monitor witho
 every 60 s, any other operation once.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 

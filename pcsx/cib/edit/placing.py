@@ -3,8 +3,6 @@
 The container is the group, clone or bundle that the command names.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import pairwise
 

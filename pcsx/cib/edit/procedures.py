@@ -6,10 +6,8 @@ All this state consists of ordinary node attributes and location constraints, so
 the log, and every release can read it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from lxml import etree
 
@@ -17,9 +15,7 @@ from pcsx.cib.document import Cib, by_sections
 from pcsx.cib.edit import moves, nodes
 from pcsx.cib.edit.tree import Element, edited, free_id, section
 from pcsx.common.watchdog_tests import LAST_TEST, WatchdogTest
-
-if TYPE_CHECKING:
-    from pcsx.common.status_model import FailedDrill, PassedDrill
+lazy from pcsx.common.status_model import FailedDrill, PassedDrill
 
 DISRUPTION_LOCK: Final = "pcsx-upkeep"
 TURN: Final = "pcsx-rolling"

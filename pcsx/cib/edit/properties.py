@@ -1,7 +1,5 @@
 """Set cluster properties so that they take effect, and list the ones that are set."""
 
-from __future__ import annotations
-
 from datetime import datetime
 
 from lxml import etree

@@ -3,8 +3,6 @@
 These are searches by id. For whole objects, use `pcsx.cib.objects`.
 """
 
-from __future__ import annotations
-
 from functools import lru_cache
 
 from pcsx.cib.document import Cib

@@ -5,8 +5,6 @@ resource sets, tags and fencing levels, and permissions for it. Sets, tags, leve
 that become empty are also deleted.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from pcsx.cib.edit.tree import Element, remove

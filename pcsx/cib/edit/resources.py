@@ -4,8 +4,6 @@ The caller has validated the parameters with the agent. The functions here write
 the CIB, with the ids and the order that pcs uses. Groups, clones and bundles have their own files.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import field
 from typing import Final
@@ -20,6 +18,7 @@ from pcsx.cib.edit.tree import (
     Element,
     Pairs,
     by_id,
+    configuration,
     edited,
     make_set,
     members,
@@ -75,7 +74,7 @@ class InBundle:
     id: str
 
 
-Place = InGroup | AsClone | InBundle | None
+type Place = InGroup | AsClone | InBundle | None
 
 
 def create(
@@ -361,8 +360,6 @@ def _monitors(primitive: Element) -> list[Element]:
 
 def without_monitor(cib: Cib, ids: Sequence[str]) -> list[str]:
     """Return the primitives of *ids* without an enabled monitor operation."""
-    from pcsx.cib.edit.tree import configuration
-
     conf = configuration(cib.tree)
     unmonitored = []
     for element in _resolve_resources(conf, ids):

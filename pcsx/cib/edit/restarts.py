@@ -5,8 +5,6 @@ the deadline, other nodes wait with their own restarts. The maintenance that pro
 resources is recognized by its id, so that an administrator's maintenance is never ended.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.cib.document import Cib, by_sections

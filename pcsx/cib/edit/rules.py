@@ -5,21 +5,17 @@ chain with the same operator becomes a single rule; in rules about nodes, it doe
 brackets. Ids are derived from the enclosing rule.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import pairwise
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from lxml import etree
 
 from pcsx.cib.edit.tree import Element, all_ids, clean_id, refuse
 from pcsx.common.lean import dataclass
 from pcsx.values import NOT_IN_XML
-
-if TYPE_CHECKING:
-    from pcsx.cib.objects.rules import Rule
+lazy from pcsx.cib.objects.rules import Rule
 
 COMPARISONS: Final = ("eq", "ne", "lt", "gt", "lte", "gte")
 DATE_PARTS: Final = (
@@ -429,8 +425,6 @@ def set_rule_element(conf: Element, part: Part, parent_id: str) -> Element:
 
 def as_rule(part: Part) -> Rule:
     """Return *part* as a rule outside any CIB, to be evaluated."""
-    from pcsx.cib.objects.rules import Rule  # not needed to write rules, and slow to load
-
     return Rule.from_xml(set_rule_element(etree.Element("configuration"), part, "rule"))
 
 

@@ -1,7 +1,5 @@
 """Constraints on sets of resources: order, colocation and ticket."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import field
 from typing import Final

@@ -1,7 +1,5 @@
 """Create, update and delete tags, which give a name to a set of resources."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from lxml import etree

@@ -1,7 +1,5 @@
 """Turn the tracing of a resource's operations on and off, including crmsh's `trace_ra`."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from pcsx.cib.document import Cib

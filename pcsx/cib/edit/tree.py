@@ -4,8 +4,6 @@ They modify the copy of the tree that `Cib.edited` provides. Ids are generated a
 preferred id, followed by the first free number if it is taken.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Final

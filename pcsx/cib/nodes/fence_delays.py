@@ -1,7 +1,5 @@
 """How long the parameters of a fence device make it wait before it fences a node."""
 
-from __future__ import annotations
-
 import re
 
 from pcsx.cib.nodes.fencing import Device

@@ -3,8 +3,6 @@
 The fencer, failover readiness and `stonith level add` all use this rule.
 """
 
-from __future__ import annotations
-
 import re
 from functools import lru_cache
 from typing import Final

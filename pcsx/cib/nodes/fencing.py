@@ -4,8 +4,6 @@
 themselves which nodes they can fence.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import field
 from datetime import UTC, datetime

@@ -4,11 +4,9 @@ A `<node>` element holds the attributes of a member. Its id and name change only
 leave the cluster, never through an ordinary edit.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from copy import deepcopy
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from lxml import etree
 
@@ -16,9 +14,7 @@ from pcsx.cib.document import Cib
 from pcsx.cib.validation.touched import ChangedElement
 from pcsx.common.lean import dataclass
 from pcsx.errors import Finding
-
-if TYPE_CHECKING:
-    from pcsx.cib.changes.replica import Proposal
+lazy from pcsx.cib.changes.replica import Proposal
 
 CHANGED: Final = "members-changed"
 """The code of the error. Forcing this code allows such a change."""

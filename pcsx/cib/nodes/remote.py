@@ -6,13 +6,11 @@ has been recorded in the replicated log. Until then, the scheduler gets a CIB wi
 would otherwise place resources on a node that does not exist.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import field, replace
 from enum import Enum
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from lxml import etree
 
@@ -22,9 +20,7 @@ from pcsx.cib.validation.touched import ChangedElement
 from pcsx.common.lean import dataclass
 from pcsx.errors import Finding
 from pcsx.values import count_of
-
-if TYPE_CHECKING:
-    from pcsx.cib.changes.replica import Proposal
+lazy from pcsx.cib.changes.replica import Proposal
 
 REMOTE: Final = "remote-nodes"
 """The code of the error. Forcing this code allows such a resource."""

@@ -6,8 +6,6 @@ already be on the disk, registered for the next node. The agent may then registe
 fence the wrong machine. With `key_value=hash`, it derives the key from the node's name instead.
 """
 
-from __future__ import annotations
-
 from lxml import etree
 
 from pcsx.cib.edit.tree import free_id

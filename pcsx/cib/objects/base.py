@@ -5,8 +5,6 @@ A class sets the name of its element (`tag`) and declares its fields with `attri
 `pcsx.cib.evaluate` and `pcsx.pe.read` interpret them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import field, fields
 from functools import cache
@@ -16,7 +14,7 @@ from lxml import etree
 
 from pcsx.common.lean import dataclass
 
-Children = tuple[type["XmlObject"], ...]
+type Children = tuple[type["XmlObject"], ...]
 
 
 def attribute(name: str = "") -> Any:

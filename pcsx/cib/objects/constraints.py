@@ -1,7 +1,5 @@
 """Configured constraints: locations, colocations, orders, tickets, and their resource sets."""
 
-from __future__ import annotations
-
 from typing import ClassVar
 
 from pcsx.cib.objects.base import XmlObject, attribute, many, one

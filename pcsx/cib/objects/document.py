@@ -1,10 +1,7 @@
 """The whole CIB as objects. Each section is read when it is first used."""
 
-from __future__ import annotations
-
 from copy import copy
 from functools import cached_property
-from typing import TypeVar
 
 from lxml import etree
 
@@ -31,8 +28,6 @@ from pcsx.cib.objects.resources import (
 from pcsx.cib.objects.status import NodeState, TicketState
 from pcsx.cib.resources.removals import Removal, removals_in
 
-_T = TypeVar("_T", bound=XmlObject)
-
 
 class Document:
     """A `Cib` as typed objects. Unknown elements of a section are ignored."""
@@ -43,7 +38,7 @@ class Document:
         self.attributes: dict[str, str] = attributes_of(cib.tree)
         """Attributes of the `cib` element: versions, quorum, the DC."""
 
-    def _section(self, path: str, *classes: type[_T]) -> tuple[_T, ...]:
+    def _section[T: XmlObject](self, path: str, *classes: type[T]) -> tuple[T, ...]:
         section = self._tree.find(path)
         if section is None:
             return ()
@@ -178,7 +173,7 @@ class Document:
             vars(view)["constraints"] = constraints
         return view
 
-    def find(self, cls: type[_T], element_id: str) -> _T | None:
+    def find[T: XmlObject](self, cls: type[T], element_id: str) -> T | None:
         """Return the *cls* with this id, anywhere in the CIB."""
         element = self._element(cls.tag, element_id)
         return None if element is None else cls.from_xml(element)

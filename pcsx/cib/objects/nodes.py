@@ -1,7 +1,5 @@
 """Configured nodes, and tags."""
 
-from __future__ import annotations
-
 from typing import ClassVar
 
 from pcsx.cib.objects.base import XmlObject, attribute, many

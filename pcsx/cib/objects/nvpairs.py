@@ -1,7 +1,5 @@
 """Sets of name-value pairs, with optional score and rule, or a reference to another set."""
 
-from __future__ import annotations
-
 from typing import ClassVar
 
 from pcsx.cib.objects.base import XmlObject, attribute, many, one

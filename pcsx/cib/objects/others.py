@@ -1,7 +1,5 @@
 """Elements that the scheduler does not read: fencing levels, ACLs, alerts."""
 
-from __future__ import annotations
-
 from typing import ClassVar
 
 from pcsx.cib.objects.base import XmlObject, attribute, many, one

@@ -1,7 +1,5 @@
 """Configured resources: primitives and their templates, groups, clones, bundles."""
 
-from __future__ import annotations
-
 from typing import ClassVar
 
 from pcsx.cib.objects.base import XmlObject, attribute, many, one

@@ -1,7 +1,5 @@
 """Configured rules and their conditions. `pcsx.cib.evaluate` evaluates them."""
 
-from __future__ import annotations
-
 from typing import ClassVar
 
 from pcsx.cib.objects.base import XmlObject, attribute, many_of, one

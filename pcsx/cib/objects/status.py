@@ -4,8 +4,6 @@ Histories are the largest part of a large CIB, so these classes read the tree la
 other objects, they convert numbers at once, because nothing needs the original text.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from typing import ClassVar, Final
 

@@ -4,8 +4,6 @@ Each function changes a copy of the tree according to the command-line options, 
 `ElementEditError` if this is impossible. The caller validates the result.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from enum import Enum
@@ -270,7 +268,7 @@ def _patch(root: Element, options: Mapping[str, str]) -> None:
         root.set(name, str(number))
 
 
-_Edit = Callable[[Element, Mapping[str, str]], None]
+type _Edit = Callable[[Element, Mapping[str, str]], None]
 EDITS: Final[dict[str, _Edit]] = {
     "create": _create,
     "modify": _modify,

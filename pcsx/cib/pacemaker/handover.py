@@ -1,7 +1,5 @@
 """Write the CIBs for a change of the cluster manager: Pacemaker's next one, and a predicted one."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from copy import deepcopy
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """Recognise a CIB that Pacemaker has written, and prepare it for predictions about Pacemaker."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 
@@ -12,6 +10,8 @@ from pcsx.cib.state.status import AS_PACEMAKER
 from pcsx.errors import Failed
 from pcsx.text.redact import redacted, without_values
 from pcsx.values import count_of, parse_bool
+lazy from pcsx.cib.properties.cluster_options import cluster_options
+lazy from pcsx.cib.security.secrets import secrets_of
 
 NO_STATUS: Final = "this CIB has no status section, so the state of the cluster is unknown"
 NO_STATUS_HINT: Final = "To save a CIB with its status, run on a node: cibadmin -Q > FILE"
@@ -83,7 +83,6 @@ def describe_fencing_doubt(cib: Cib) -> str:
     """
     if not unknown_options(cib):
         return ""
-    from pcsx.cib.properties.cluster_options import cluster_options
 
     new = cluster_options(cib)
     old = cluster_options(without_unknown_options(cib))
@@ -128,10 +127,6 @@ def _upgrade_fail_counts(tree: etree._Element) -> None:
 
 
 def _hide_secrets(entries: list[etree._Element], cib: Cib) -> None:
-    from pcsx.cib.security.secrets import (
-        secrets_of,  # rarely needed, and `simulate` must start fast
-    )
-
     private = private_parameters(cib) - {"user"}  # listed for every agent that has one
     secrets = secrets_of(cib, private)
     for entry in entries:

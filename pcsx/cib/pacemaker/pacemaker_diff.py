@@ -3,8 +3,6 @@
 They are for programs that exchange such files. The cluster itself uses `pcsx.cib.changes.patch`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

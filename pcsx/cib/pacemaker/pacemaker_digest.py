@@ -1,7 +1,5 @@
 """Digests of XML as `cibadmin --md5-sum` prints them, for scripts that compare configurations."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from lxml import etree

@@ -4,8 +4,6 @@ Nothing is dropped silently: `take_over` returns the upgraded CIB with a report 
 difference, and for each kind of element that is kept.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterator

@@ -5,14 +5,13 @@ Only what other modules would not recognize is changed: the elements and names o
 (`stonith-…`, `Master`, `master-max`) are kept.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 
 from lxml import etree
 
 from pcsx.cib.document import SECTIONS, Cib
+lazy from pcsx.cib.properties.options import CLUSTER
 
 NEWEST: Final = "pacemaker-3.9"
 """The newest schema that the tools of Pacemaker 2.1 can read."""
@@ -163,8 +162,6 @@ def _section(configuration: etree._Element, tag: str) -> etree._Element:
 
 def _upgrade_options(configuration: etree._Element) -> None:
     """Move cluster options that became defaults, and rename others."""
-    from pcsx.cib.properties.options import CLUSTER  # not needed for a current CIB
-
     for block in configuration.iterfind("crm_config/cluster_property_set"):
         configured = {pair.get("name") for pair in block.iterfind("nvpair")}
         for pair in list(block.iterfind("nvpair")):

@@ -7,8 +7,6 @@ Throughout, *kind* is the tag of a set (such as `meta_attributes`), *block* is t
 particular set, and *of* says whether *owner* is a "node" or a "resource".
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from copy import deepcopy
 

@@ -5,8 +5,6 @@ aliases, and normalizes case and whitespace. An invalid value is replaced by the
 reported by `check`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import datetime
 from enum import StrEnum

@@ -6,8 +6,6 @@ the next year if the year does not match, else by a month, day, hour, minute or 
 several conditions is evaluated again only when those that determine its result may have changed.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import MAXYEAR, UTC, datetime, timedelta
 from typing import Any, Final

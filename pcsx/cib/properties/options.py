@@ -7,13 +7,12 @@ has an older and a newer name for an option (`stonith-…`, `fencing-…`), we r
 older one, which every release understands.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from enum import StrEnum
 from functools import lru_cache
 from typing import Final
+lazy from difflib import get_close_matches
 
 from pcsx.common.lean import dataclass
 from pcsx.errors import Finding, Severity
@@ -166,7 +165,7 @@ class Option:
                 return "any text"
 
 
-Table = dict[str, Option]
+type Table = dict[str, Option]
 
 
 def _table(options: Iterable[Option]) -> Table:
@@ -745,6 +744,4 @@ def _closest(name: str, names: tuple[str, ...]) -> str:
 
     The result is cached, because each change checks all options again.
     """
-    from difflib import get_close_matches  # slow to load and rarely needed
-
     return "".join(get_close_matches(name, names, 1, 0.75))

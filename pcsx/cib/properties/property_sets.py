@@ -5,8 +5,6 @@ among equal scores, the later one in the CIB wins. An option's newer name overri
 `cluster_options` parses the values.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from datetime import datetime
 from typing import Final, NamedTuple
@@ -16,12 +14,15 @@ from lxml import etree
 from pcsx.cib.document import Cib
 from pcsx.cib.properties.options import CLUSTER, Option
 from pcsx.values import score_of
+lazy from pcsx.cib.evaluate import RuleContext, passes
+lazy from pcsx.cib.objects.document import Document
+lazy from pcsx.cib.objects.rules import Rule
 
 BOOTSTRAP: Final = "cib-bootstrap-options"
 _UNSET: Final = "#default"
 """This value cancels what sets of higher precedence have set."""
 
-Find = Callable[[str], etree._Element | None]
+type Find = Callable[[str], etree._Element | None]
 """Returns the element of the configuration with an id."""
 
 
@@ -149,10 +150,6 @@ def safely_in_effect(settings: list[Setting]) -> dict[str, Setting]:
 def _true_rules(
     cib: Cib, rules: list[etree._Element], wall: datetime, turns: list[int]
 ) -> set[etree._Element]:
-    from pcsx.cib.evaluate import RuleContext, passes  # few clusters have such rules
-    from pcsx.cib.objects.document import Document
-    from pcsx.cib.objects.rules import Rule
-
     context = RuleContext(wall, turns=turns)
     document = Document(cib)
     return {rule for rule in rules if passes(Rule.from_xml(rule), context, document)}

@@ -1,7 +1,5 @@
 """Validate the options of `pcsx quorum update`, for the leader and for a dry run."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from typing import Final
 

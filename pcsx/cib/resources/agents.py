@@ -1,7 +1,5 @@
 """Queries of the CIB about agents: which ones are in use, and which operations to trace."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from pcsx.catalog.tables import ADDRESS_AGENTS, SUCCESSORS

@@ -4,8 +4,6 @@ There, the same service is the machine's own business. The scheduler decides thi
 module serves the daemon, and errs on the side of leaving a service alone.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from lxml import etree

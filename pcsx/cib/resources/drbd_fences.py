@@ -5,8 +5,6 @@ writes, so without the constraint the peer would be promoted. An old constraint 
 ban the node that has the current data now. Only a command that names one may change it.
 """
 
-from __future__ import annotations
-
 from copy import deepcopy
 from typing import Final
 

@@ -5,8 +5,6 @@ second copy is harmless. Where `exclusive.py` exempts a resource that might have
 must be certain: a default or a rule does not count.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """Extract small but self-contained parts of a CIB, on which the scheduler can run quickly."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 
@@ -14,7 +12,7 @@ SAMPLE: Final = 20
 """Number of other resources to include if a change may affect all resources."""
 _PER_RESOURCE_SECTIONS: Final = ("resources", "constraints")
 
-Sections = Mapping[str, bytes]
+type Sections = Mapping[str, bytes]
 """A configuration as `Cib.sections`."""
 
 

@@ -4,8 +4,6 @@ Rules are not evaluated. A resource is exempt if any value that an option may ha
 copy, because the ownership record would otherwise hold back a start that the configuration wants.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 

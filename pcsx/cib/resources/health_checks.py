@@ -8,8 +8,6 @@ has a location constraint whose rule reads that attribute.
 For the validation of the configuration, see `check.py`.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence

@@ -5,8 +5,6 @@ does not evaluate rules, so it errs on the side of not stopping: a value under a
 if it keeps the resource running.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Iterator
 from typing import Final

@@ -1,7 +1,5 @@
 """The agents that find their service by the resource's id, and so lose it in a rename."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Set
 
 from pcsx.catalog.tables import NAMING_AGENTS

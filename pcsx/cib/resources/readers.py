@@ -1,7 +1,5 @@
 """The settings of a database whose replicas serve reads, and the node attribute that says which."""
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from lxml import etree

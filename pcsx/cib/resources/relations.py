@@ -1,7 +1,5 @@
 """Relations of a resource: its containers, members, constraints, tags and fencing levels."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from lxml import etree

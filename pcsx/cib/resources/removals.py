@@ -7,8 +7,6 @@ contain no parameters, which could be secret: a node stops a resource with those
 with.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import Final
 

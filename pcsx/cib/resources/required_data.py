@@ -1,7 +1,5 @@
 """Find the applications that must not start without the files that they keep on their node."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.catalog.tables import COMMAND_AGENTS, CONTAINER_AGENTS, SCHEDULED_AGENTS

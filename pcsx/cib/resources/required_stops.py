@@ -4,8 +4,6 @@ Normally the scheduler decides this. A node that gets no orders from it uses the
 (`daemon/executor/own_stops.py`). They have the ids of primitives and bundles.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from itertools import product
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """Structural queries on resource elements: which groups are ordered, and what is promotable."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from lxml import etree

@@ -1,10 +1,8 @@
 """Read from groups and order constraints which resources stop before which."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Iterator, Mapping
 from itertools import pairwise, product
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from lxml import etree
 
@@ -14,7 +12,6 @@ from pcsx.values import parse_bool
 _ENDING_ACTIONS: Final = ("stop", "demote")
 _Chains = Container[tuple[str, str]]
 """Neighbouring members of ordered groups, in the order in which they start."""
-_Id = TypeVar("_Id")
 
 
 class StopOrder(NamedTuple):
@@ -62,12 +59,12 @@ def stop_orders(cib: Cib, *, group_ends_only: bool = False) -> Iterator[StopOrde
         yield from _orders_of_constraint(constraint, members, chains)
 
 
-def reachable(start: Iterable[_Id], links: Iterable[tuple[_Id, _Id]]) -> set[_Id]:
+def reachable[IdT](start: Iterable[IdT], links: Iterable[tuple[IdT, IdT]]) -> set[IdT]:
     """Return the ids that a chain of one or more *links* leads to, from any id in *start*."""
-    targets: dict[_Id, set[_Id]] = {}
+    targets: dict[IdT, set[IdT]] = {}
     for source, target in links:
         targets.setdefault(source, set()).add(target)
-    reached = set[_Id]()
+    reached = set[IdT]()
     pending = list(start)
     while pending:
         further = targets.get(pending.pop(), set()) - reached

@@ -6,8 +6,6 @@ the quorum policy, the timeouts, and the order in which resources stop. Unknown 
 by the worst case.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
 from graphlib import CycleError, TopologicalSorter
@@ -127,8 +125,8 @@ def _in_maintenance(cib: Cib) -> tuple[int, ...]:
     )
 
 
-_Limits = tuple[tuple[str, int], ...]
-_Before = tuple[tuple[str, str], ...]
+type _Limits = tuple[tuple[str, int], ...]
+type _Before = tuple[tuple[str, str], ...]
 
 
 @by_sections("resources", "constraints", "tags", "op_defaults", "rsc_defaults")

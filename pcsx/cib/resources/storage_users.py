@@ -1,7 +1,5 @@
 """Read from the configuration which resources depend on a storage resource."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from pcsx.cib.document import Cib, by_sections

@@ -1,7 +1,5 @@
 """Find a configuration's virtual IPs, and the node and device addresses they could clash with."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from contextlib import suppress
@@ -14,6 +12,7 @@ from pcsx.cib.document import Cib
 from pcsx.cib.edit.read import agents_everywhere, every_parameter, node_names
 from pcsx.errors import Finding, Refused
 from pcsx.values import count_of
+lazy from pcsx.cib.nodes.remote import NodeKind, implied_nodes
 
 _DEVICE_PARAMETERS: Final = ("ip", "ipaddr", "host", "hostname", "url", "address")
 """The parameters in which fence agents take the address of their device."""
@@ -76,8 +75,6 @@ def configured_owners(cib: Cib) -> dict[str, str]:
 
 def remote_owners(cib: Cib) -> dict[str, str]:
     """Return the remote and guest nodes of *cib*, by their addresses."""
-    from pcsx.cib.nodes.remote import NodeKind, implied_nodes
-
     return owners_by_address(
         (f"the {node.kind.value} node {name}", [node.params.get("server") or name])
         for name, node in implied_nodes(cib).items()

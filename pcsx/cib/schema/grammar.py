@@ -6,8 +6,6 @@ values, `name!=a|b` is both. Syntax of children: `tag` any number of times, `tag
 required content.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.common.lean import dataclass

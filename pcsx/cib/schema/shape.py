@@ -1,11 +1,9 @@
 """Validate the elements and attributes of a CIB against the schema table in `grammar.py`."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import lru_cache
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from lxml import etree
 
@@ -13,9 +11,7 @@ from pcsx.cib.document import COMMENTS, Cib, canonical
 from pcsx.cib.schema.grammar import GRAMMAR, ROOT, Shape
 from pcsx.common.checksums import fast_checksum_of
 from pcsx.errors import Finding
-
-if TYPE_CHECKING:
-    from pcsx.cib.validation.touched import ChangedElement
+lazy from pcsx.cib.validation.touched import ChangedElement
 
 PIECES_MAX: Final = 16384
 _PIECE_CACHE: Final[dict[tuple[str, str], tuple[Finding, ...]]] = {}

@@ -14,8 +14,6 @@ denies them. They are restricted even without `enable-acl`, and so is the export
 can read everything except secrets.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from enum import IntEnum

@@ -9,8 +9,6 @@ Some bundled agents need more, which their descriptions state (`catalog/model.py
 gets that while it runs such an agent. With ACLs enabled, only a role can grant it.
 """
 
-from __future__ import annotations
-
 import re
 from functools import cached_property
 from typing import Final

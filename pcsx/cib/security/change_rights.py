@@ -8,8 +8,6 @@ A patch is a tree of `Edit`s (`patch.py`). Each lists the children of one elemen
 (`gone`), added (`come`) or edited (`inside`). A removed or added child without `xml` only moves.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from lxml import etree

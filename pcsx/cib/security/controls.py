@@ -6,8 +6,6 @@ node, so `access.py` and `agent_rights.py` consult this module first. docs/refer
 lists each control with the permission that it requires.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from lxml import etree

@@ -1,7 +1,5 @@
 """Mask possible secrets in the CIB for the account of the metrics exporter (the "observer")."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from lxml import etree

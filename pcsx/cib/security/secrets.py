@@ -7,8 +7,6 @@ A display *masks* the secrets that it recognizes. From someone who may not chang
 *withheld*, and so is a whole command, because no list of programs and their options is complete.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection, Iterator
 from dataclasses import replace

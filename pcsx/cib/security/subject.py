@@ -1,7 +1,5 @@
 """The subject of a request: the user, and the remote node or container that it comes from."""
 
-from __future__ import annotations
-
 import json
 from typing import Final
 

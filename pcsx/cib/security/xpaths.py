@@ -4,8 +4,6 @@ libxml2 cannot be interrupted, so the cost is estimated first, from the expressi
 number of elements of each kind. No clock is involved, so every node reaches the same decision.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter, deque
 from functools import lru_cache

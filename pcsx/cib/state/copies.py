@@ -1,7 +1,5 @@
 """What the scheduler is told about each copy of a duplicable resource that runs more than once."""
 
-from __future__ import annotations
-
 import re
 from typing import Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """Find the ids under which a resource and its members appear in nodes' operation histories."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from ipaddress import ip_address
 

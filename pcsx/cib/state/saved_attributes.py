@@ -4,8 +4,6 @@ They last until the machine reboots, so they are kept in the run directory
 (`system/handover_file.py`).
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable
 from typing import Final, NamedTuple
@@ -109,7 +107,7 @@ class SavedAttributes:
                 stale_scores=_pairs(fields["stale_scores"]),
                 containers=decode(tuple[ContainerAttributes, ...], fields.get("containers", [])),
             )
-        except (ValueError, KeyError, TypeError, OverflowError):
+        except ValueError, KeyError, TypeError, OverflowError:
             return None
 
 

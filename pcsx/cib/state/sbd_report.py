@@ -1,7 +1,5 @@
 """The node attribute with which the SBD disk reader (`pcsx-sbd.service`) reports its state."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

@@ -4,8 +4,6 @@ The fail count cannot serve: one failed start sets it to INFINITY, and each retr
 node keeps the record in a transient attribute, and `pe/recovery/start_retries.py` reads it.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final, NamedTuple
 

@@ -6,8 +6,6 @@ tools read. Where Pacemaker 3 writes timestamps, this module writes true or fals
 of Pacemaker 2.1 would otherwise show the node as offline.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 from functools import partial

@@ -5,13 +5,11 @@ The state of a ticket consists of attributes: `granted` and `standby` (true or f
 A grant with `expires` and `last-renewed` is a *lease*, which the cluster ends when its time is up.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from datetime import datetime
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from lxml import etree
 
@@ -19,11 +17,9 @@ from pcsx.cib.document import Cib
 from pcsx.common.lean import dataclass
 from pcsx.errors import Finding, Refused
 from pcsx.values import parse_bool, parse_count
+lazy from pcsx.common.status_model import StatusTicket
 
-if TYPE_CHECKING:
-    from pcsx.common.status_model import StatusTicket
-
-State = Mapping[str, str]
+type State = Mapping[str, str]
 Pairs = tuple[tuple[str, str], ...]
 
 GRANTED: Final = "granted"

@@ -1,7 +1,5 @@
 """Changes of transient attributes, which last until their node restarts."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

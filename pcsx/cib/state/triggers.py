@@ -1,7 +1,5 @@
 """Exempt per-node triggers, such as OpenStack's for unfencing, from the forecast."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from lxml import etree

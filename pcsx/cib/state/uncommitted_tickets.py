@@ -4,8 +4,6 @@ Another site gets a ticket whether or not this one can commit its loss. Members 
 such changes in a node attribute, and the next leader commits them. None of them starts anything.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping
 from enum import IntEnum

@@ -1,7 +1,5 @@
 """Validate ACLs: reject a permission whose XPath is invalid and so can never select anything."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import lru_cache
 from typing import Final

@@ -4,8 +4,6 @@ Every change goes through `check_change`. A cluster's leader runs the additional
 `leader_checks.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from pcsx.cib.document import Cib
@@ -15,12 +13,11 @@ from pcsx.cib.validation.configuration import check, new_findings
 from pcsx.cib.validation.pattern_checks import check_patterns
 from pcsx.cib.validation.touched import ChangedElement
 from pcsx.errors import Finding
+lazy from pcsx.cib.schema.shape import check_shape, new_shape_findings
 
 
 def check_cib(cib: Cib) -> list[Finding]:
     """Return all findings of *cib*, from the schema and from the other checks."""
-    from pcsx.cib.schema.shape import check_shape
-
     checks = (check_shape, check, check_permissions, check_patterns, check_promotable_agents)
     return [finding for run_check in checks for finding in run_check(cib)]
 
@@ -46,6 +43,5 @@ def check_change(
         findings += [*check_permissions(new, old), *check_patterns(new, old)]
     if not schema:
         return findings
-    from pcsx.cib.schema.shape import new_shape_findings
 
     return [*new_shape_findings(old, new, touched), *findings]

@@ -1,7 +1,5 @@
 """Reject promotable clones whose agent cannot promote, because it is not an OCF agent."""
 
-from __future__ import annotations
-
 from pcsx.cib.document import Cib
 from pcsx.cib.resources.resource_structure import promotables
 from pcsx.errors import Finding

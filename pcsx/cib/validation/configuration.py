@@ -9,8 +9,6 @@ To keep this fast for large CIBs, each section is split into pieces with one chi
 `LOCAL_CHECKS` run on one piece and are cached; `GLOBAL_CHECKS` run on an index of all pieces.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import lru_cache
 from itertools import chain

@@ -1,7 +1,5 @@
 """Validate constraints, and find the loops that order constraints form."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Validate that fence devices exist where they are needed, and that they name real nodes."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Final

@@ -1,7 +1,5 @@
 """Validate ids, and the references from one element to another."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterator

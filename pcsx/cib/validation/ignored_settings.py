@@ -1,7 +1,5 @@
 """Settings that the scheduler ignores or replaces. They make Pacemaker's `crm_verify` fail."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from pcsx.cib.document import Cib

@@ -1,7 +1,5 @@
 """The checks that the Raft leader runs on a proposed CIB change, before it becomes a log entry."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

@@ -1,24 +1,21 @@
 """Find cycles in directed graphs, without recursion."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterable, Mapping
-from typing import TypeVar
-
-_N = TypeVar("_N", bound=Hashable)
 
 
-def cyclic_components(graph: Mapping[_N, Iterable[_N]]) -> list[list[_N]]:
+def cyclic_components[Vertex: Hashable](
+    graph: Mapping[Vertex, Iterable[Vertex]],
+) -> list[list[Vertex]]:
     """Return the strongly connected components that contain a cycle (Tarjan's algorithm).
 
     *graph* maps each node to its successors. A single node is included only if it is its own
     successor.
     """
-    components: list[list[_N]] = []
-    index: dict[_N, int] = {}
-    lowlink: dict[_N, int] = {}
+    components: list[list[Vertex]] = []
+    index: dict[Vertex, int] = {}
+    lowlink: dict[Vertex, int] = {}
     """For nodes not yet in a component: the lowest index in `stack` that they can reach."""
-    stack: list[_N] = []
+    stack: list[Vertex] = []
 
     for start in graph:
         path = [] if start in index else [(start, iter(graph[start]))]
@@ -51,11 +48,13 @@ def cyclic_components(graph: Mapping[_N, Iterable[_N]]) -> list[list[_N]]:
     return components
 
 
-def shortest_loop(graph: Mapping[_N, Iterable[_N]], component: list[_N]) -> list[_N]:
+def shortest_loop[Vertex: Hashable](
+    graph: Mapping[Vertex, Iterable[Vertex]], component: list[Vertex]
+) -> list[Vertex]:
     """Return a shortest cycle through the first node of *component*, starting there."""
     start = component[0]
     members = set(component)
-    came_from: dict[_N, _N] = {}
+    came_from: dict[Vertex, Vertex] = {}
     queue = [start]
     for node in queue:
         for successor in graph[node]:

@@ -6,8 +6,6 @@ and a resource that moves is demoted, stopped, started and promoted in that orde
 are included too, although the scheduler can drop them (`pe/constraints/optional_orders.py`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from enum import Enum, auto
 from itertools import pairwise
@@ -27,7 +25,7 @@ _STARTING_ACTIONS: Final = ("start", "promote")
 
 _Steps = tuple[tuple[str, str], ...]
 """Resources, each with one of its actions."""
-_Vertex = tuple[str, str, str]
+type _Vertex = tuple[str, str, str]
 """A vertex: (resource, action, `begin` or `end`), or (order id, number, `order`)."""
 
 

@@ -3,8 +3,6 @@
 The daemon does not run these checks, because compiling many patterns would block its event loop.
 """
 
-from __future__ import annotations
-
 from pcsx.cib.document import Cib
 from pcsx.errors import Finding
 from pcsx.text.patterns import BadPattern, OversizedPattern, compiled

@@ -3,8 +3,6 @@
 A *piece* is a piece with just one of its children, such as one group or one constraint.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property
 

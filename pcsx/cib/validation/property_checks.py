@@ -1,7 +1,5 @@
 """Validate cluster properties across their sets: unsupported rules, and overridden values."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from pcsx.cib.properties.cluster_options import ClusterOptions, QuorumPolicy, options_from

@@ -1,7 +1,5 @@
 """Validate the structure of resources, their agents and their operations."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import replace

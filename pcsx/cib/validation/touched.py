@@ -4,8 +4,6 @@ Most changes set a value in one resource or one set of options. Checks that look
 of a section then only need to run on those children.
 """
 
-from __future__ import annotations
-
 from pcsx.cib.changes.patch import Edit, edits_inside
 from pcsx.cib.document import Cib
 from pcsx.common.lean import dataclass

@@ -1,7 +1,5 @@
 """Resource and fence agents that do not work, or work only partly, with pcsx, and why."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Validate the values of attributes and options, in whichever element they are."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from typing import Final

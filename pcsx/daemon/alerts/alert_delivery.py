@@ -11,8 +11,6 @@ The result of an attempt decides what follows (`_record_result`):
   up. If none could reach the recipient, the pass ends. Otherwise the message is deferred.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import field

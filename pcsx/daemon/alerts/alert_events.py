@@ -4,8 +4,6 @@ Each node reports its own resource operations, and one member reports the cluste
 Alerts that fail are published in a node attribute, so that `pcsx status` shows them.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 

@@ -6,8 +6,6 @@ from the log. A partition without quorum cannot commit, so its local DC reports 
 directly.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Sequence
 from typing import Final

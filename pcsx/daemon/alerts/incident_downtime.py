@@ -5,8 +5,6 @@ of quorum like one that an administrator requested, so its downtime is worked ou
 alert message. An event's `away_ms` is its downtime.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final

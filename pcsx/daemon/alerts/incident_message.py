@@ -4,8 +4,6 @@ An incident is a failure and the history events that follow it. `IncidentMessage
 Its `away_ms` is a downtime, as in events, and `runs` says that the service is running again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
 from typing import Final

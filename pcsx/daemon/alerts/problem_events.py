@@ -9,8 +9,6 @@ whose id is the checksum of that subject. An open problem gets another event onl
 alarms has a new *identity*, which is its kind with all of its nodes and resources.
 """
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace

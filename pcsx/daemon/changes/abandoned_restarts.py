@@ -6,8 +6,6 @@ attribute that holds a deadline. After the deadline, both are removed here.
 Every member does this, because in the middle of an upgrade the leader may be too old to know of it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Final
 

@@ -5,8 +5,6 @@ the leader is lost between them, the next leader completes the change here. A me
 in the CIB would never get resources.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from pcsx.cib.changes.replica import Change, propose

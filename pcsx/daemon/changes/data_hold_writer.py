@@ -1,7 +1,5 @@
 """Keeps the record of the held applications up to date (`state/data_holds.py`)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Keeps the record of each resource's last node up to date (`state/last_nodes.py`)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

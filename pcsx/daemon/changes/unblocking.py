@@ -1,7 +1,5 @@
 """`pcsx quorum unblock`: ends `wait_for_all`, and records in the log who did that."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from pcsx.daemon.effects import Effect

@@ -9,8 +9,6 @@ The leader undoes a trial that is due, or cancels the timer of a superseded one.
 The location constraints of a failover drill are temporary too. A real failure ends them at once.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import astuple

@@ -12,8 +12,6 @@ new address (`handle_move_request`). They use it at once, and `_poll_addresses` 
 log when there is quorum.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Any, Final
 
@@ -77,7 +75,7 @@ MOVING_MS: Final = 60_000
 RETEST_MS: Final = 30_000
 """Interval in ms at which the node of a single-node cluster tests its addresses."""
 
-AskNode = Callable[[Request, ReplyCallback, Now], list[Effect]]
+type AskNode = Callable[[Request, ReplyCallback, Now], list[Effect]]
 """Serves a request on behalf of this node itself."""
 
 

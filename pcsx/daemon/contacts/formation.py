@@ -10,8 +10,6 @@ waiting nodes by mDNS wait here too. The *acceptor* serves this node's incoming 
 is the other end of a founder's setup.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import asdict, field
 from typing import Any

@@ -11,8 +11,6 @@ The key `ask` has the type of a question. `recall` asks for the cluster's keys a
 is a clone of this node. `joining/answers_to_nodes.py` decides who gets keys and snapshots.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from functools import partial

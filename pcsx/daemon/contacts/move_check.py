@@ -5,8 +5,6 @@ restarted daemon at a new address is accepted only once its earlier run (*boot*)
 ended, wherever that can be known.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from pcsx.daemon.state.cluster_state import ClusterState

@@ -6,8 +6,6 @@ else a record of the resources that the node left running. The boot of a remote 
 the node has been drained and disconnected.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from pcsx.daemon.controller.leased_tickets import revocations

@@ -5,8 +5,6 @@ seen since startup, was just fenced, or is restarting its daemon. A transition c
 would be wasted, or would fence the node needlessly.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.daemon.controller.unfenced_takeover import UnfencedTakeover

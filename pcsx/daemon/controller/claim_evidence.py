@@ -4,8 +4,6 @@ The rules are in `state/ownership.py`. This module gathers the facts for them fr
 state, before anything is filtered for the scheduler.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 

@@ -12,8 +12,6 @@ A change aborts all runs and is planned at once (`plan_requests.py`). Nothing wa
 operations in flight: the new plan leaves their resources alone, and runs beside them (`runs.py`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 from pcsx.catalog.tables import GUEST_AGENTS, SUCCESSORS

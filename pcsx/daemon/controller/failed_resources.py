@@ -5,8 +5,6 @@ time, and never if the others would lose quorum. `pe/recovery/fence_limits.py` k
 from waiting for a fencing that will not happen.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from pcsx.cib.state.status import FOUND_RUNNING, NEVER_STARTED

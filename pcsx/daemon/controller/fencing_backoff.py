@@ -3,8 +3,6 @@
 Only the actions that depend on that fencing wait; the cluster carries on with everything else.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.common.lean import dataclass

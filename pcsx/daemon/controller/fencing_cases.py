@@ -14,8 +14,6 @@ returns in time. A target that still responds is fenced for a *cause*, such as a
 a *broken standby* if it, and not the resource, is at fault (`state/broken_standbys.py`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import field, replace
 from typing import Final
@@ -40,8 +38,8 @@ from pcsx.ring.transport.frames import Boot, Reach
 from pcsx.text.released_texts import cluster_author
 from pcsx.values import Now, parse_duration_ms
 
-CaseEffect = MulticastOrder | CommitFact | Note
-FencingStep = CaseEffect | RunStep | ReplanNeeded
+type CaseEffect = MulticastOrder | CommitFact | Note
+type FencingStep = CaseEffect | RunStep | ReplanNeeded
 """An effect, the result of a transition's action, or a request for a new transition."""
 
 RECHECK_MS: Final = 200

@@ -4,8 +4,6 @@ The probes are not part of a transition, because the scheduler has already overl
 there. The DC publishes the holds in a private attribute, so that every node's status shows them.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from itertools import count

@@ -5,8 +5,6 @@ configured cannot be asked, and the scheduler knows nothing of it without a hist
 probes its connection, which reconnects it for a drain, or else the machine that it ran in.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final, NamedTuple
 

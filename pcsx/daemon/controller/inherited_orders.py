@@ -4,8 +4,6 @@ Their operations keep running, and no run waits for them. Each plan leaves their
 and the post-notifications that they owe are sent first.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 

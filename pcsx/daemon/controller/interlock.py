@@ -6,8 +6,6 @@ transition are *reserved* in one log entry when it begins, so that the commit ov
 stops and fencing. Releases are committed later, because no action waits for them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from enum import Enum, auto

@@ -9,8 +9,6 @@ site still holds. The lease attributes are deleted too, whichever site held the 
 boothd would consider it lost, and claim a revoked ticket.
 """
 
-from __future__ import annotations
-
 from pcsx.cib.state.tickets import EXPIRES, LEASE, WORDS
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.ledger import TicketDecided

@@ -1,7 +1,5 @@
 """Carries out `do_shutdown`: releases a node whose resources have stopped, and sees it leave."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 from pcsx.daemon.controller.admissions import Admissions

@@ -5,8 +5,6 @@ target has no record of it until it runs an operation itself. The DC therefore c
 histories, so that an interrupted migration never leaves a guest running unnoticed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

@@ -6,8 +6,6 @@ nodes whenever it is idle (`pe/incremental/loss_plans.py`), and the other nodes 
 DC: while nothing changes, and again when it starts missing heartbeats.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Describes the slow operations that the DC is waiting for, for the status."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """Translates a transition's actions into the messages that have nodes carry them out."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

@@ -5,8 +5,6 @@ increases on this node. They are compressed, limited in number, and stored on di
 restart.
 """
 
-from __future__ import annotations
-
 import json
 import zlib
 from collections.abc import Iterable

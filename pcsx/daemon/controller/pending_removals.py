@@ -5,8 +5,6 @@ so. The change's *removal* (`cib/resources/removals.py`) does, so it is added to
 input.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Final

@@ -4,8 +4,6 @@ A *change* outdates the plan that is being computed. A *follow-up* does not: it 
 actions that an earlier plan had to leave out.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.daemon.state.cluster_state import ClusterState

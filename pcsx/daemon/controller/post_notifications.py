@@ -4,8 +4,6 @@ A *post-notification* is the `notify` action that tells a clone's instance that 
 started, stopped, promoted or demoted. It must be sent even if its transition is interrupted.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from pcsx.daemon.controller.orders import member_of, order_of

@@ -5,8 +5,6 @@ scheduler run so that it can do its other work, and reports what repeats. A serv
 is restarted every few seconds stays below the threshold.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from typing import Final
 

@@ -7,8 +7,6 @@ discarded, and the next ones contain the probes. The scopes are stored as an att
 until the probes have finished, so that a new DC finds them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import replace
 

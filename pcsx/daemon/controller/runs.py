@@ -6,8 +6,6 @@ runs is done with a resource, a follow-up plan supplies the actions that were le
 nothing: otherwise two clones could interrupt each other's notifications forever.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import Final
 

@@ -3,8 +3,6 @@
 The DC stores the cause in a private attribute of its node, which nodes of every release replicate.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.cib.document import Cib

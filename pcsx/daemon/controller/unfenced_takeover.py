@@ -5,8 +5,6 @@
 partition without quorum never takes over.
 """
 
-from __future__ import annotations
-
 from pcsx.daemon.ports.controller import CommitFact
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.ledger import BootEnded

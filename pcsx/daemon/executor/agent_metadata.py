@@ -4,8 +4,6 @@
 later, because the agent may be installed while the daemon runs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import Final
 
@@ -27,9 +25,9 @@ RETRY_MS: Final = 5 * 60_000
 _STANDARDS_WITH_METADATA: Final = frozenset(("ocf", "stonith"))
 """The standards whose agents report metadata."""
 
-Key = tuple[str, str, str]
+type Key = tuple[str, str, str]
 """The standard, provider and type of an agent."""
-MetadataEffect = Spawn | Note
+type MetadataEffect = Spawn | Note
 
 
 class MetadataReader:

@@ -5,8 +5,6 @@ member with the lowest id. Each recipient has its own queue, so a slow alert age
 own later events. If the queue overflows, the oldest events are dropped with a log message.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re
@@ -42,7 +40,7 @@ REFUSED: Final = os.EX_NOPERM
 """The exit statuses of the bundled agent, which `alert_agent.py` explains."""
 
 Pairs = tuple[tuple[str, str], ...]
-AlertEffect = Spawn | Note
+type AlertEffect = Spawn | Note
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,15 +5,13 @@ delay. Each further change restarts the delay, and at its end all held values ar
 if several nodes lose a router at about the same time, they are compared after all have reported it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from pcsx.cib.state.transient import AttributeChange, Delay, FlushAttributes, Update
 from pcsx.common.lean import dataclass
 from pcsx.values import Now, Tick
 
-AttributeEvent = AttributeChange | Tick
+type AttributeEvent = AttributeChange | Tick
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,8 +6,6 @@ bans that fail counts have earned. The next run restores them before its first s
 of any release schedules without them. It discards them if it then learns that it has been fenced.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

@@ -16,8 +16,6 @@ A probe with a *purpose* repeats an earlier one: after maintenance, to search fo
 cluster did not start, or before this node leaves (`pe/probing/reprobe_scopes.py`).
 """
 
-from __future__ import annotations
-
 import heapq
 from collections import Counter, deque
 from collections.abc import Callable, Collection, Iterator, Mapping
@@ -128,7 +126,7 @@ _SEARCH_PURPOSES: Final = (SEARCH, PARTING)
 """The purposes of probes that only search; the executor does not manage what they find."""
 
 Pairs = tuple[tuple[str, str], ...]
-Metadata = Mapping[tuple[str, str, str], AgentDescription]
+type Metadata = Mapping[tuple[str, str, str], AgentDescription]
 
 
 # --- internal state ---
@@ -190,7 +188,7 @@ class _Resource:
     """Orders to cancel a recurring operation, acknowledged once its killed child has exited."""
 
 
-_Timer = tuple[int, int, str, "_Operation | tuple[str, int]"]
+type _Timer = tuple[int, int, str, "_Operation | tuple[str, int]"]
 """Due time, tie-breaker, resource, and a delayed operation or the key of a recurring one."""
 
 

@@ -4,8 +4,6 @@ Many starts succeed before the program has done anything, as that of a `Type=sim
 failure soon after the start therefore continues the series, like a failed start.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

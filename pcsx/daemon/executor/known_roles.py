@@ -4,8 +4,6 @@ The operation history cannot tell, because the record of a failed stop replaces 
 the role.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.agents.outcome import FAILED_PROMOTED, NOT_RUNNING, OK, RUNNING_PROMOTED, plain

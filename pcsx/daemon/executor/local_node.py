@@ -14,8 +14,6 @@ A resource is *unprobed* if it may be running but has no history, after a daemon
 cleanup. A placeholder record then tells the DC that its state is unknown (`unprobed.py`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Final

@@ -4,8 +4,6 @@ The history cannot show that, because the record of a failed stop replaces that 
 scheduler reads the mark in `pe/read/broken_standbys.py`, and the DC in `state/broken_standbys.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Final
 

@@ -5,8 +5,6 @@ last run times of each operation, and the output of its last failure. It exists 
 daemon's memory.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from dataclasses import field
 from typing import Final
@@ -27,7 +25,7 @@ ADVISED_MIN_MS: Final = 10_000
 ENOUGH_RUNS: Final = 20
 """With at least this many runs, the slowest percentile is meaningful."""
 
-Key = tuple[str, str, int]
+type Key = tuple[str, str, int]
 """The resource, task and interval of an operation."""
 
 

@@ -5,8 +5,6 @@ DC without quorum gives no orders to remote nodes, and any DC may be waiting for
 Another site does not wait for either, so after `GRACE_MS` each node stops its own resources.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable
 from typing import Final, NamedTuple, Protocol
 

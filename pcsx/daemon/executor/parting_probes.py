@@ -5,8 +5,6 @@ time. A service that is found is added to the operation history, and thereby to 
 services that this node leaves running.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from typing import Final

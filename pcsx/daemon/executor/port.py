@@ -3,8 +3,6 @@
 An *order* is the DC's request to run one operation on a resource.
 """
 
-from __future__ import annotations
-
 from pcsx.agents.types import Exit, Outcome
 from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import ForgetStart, Kill, Spawn
@@ -155,7 +153,7 @@ class AgentCallEnded:
     traced: bool = False
 
 
-ExecutorEffect = (
+type ExecutorEffect = (
     AgentCallEnded
     | Spawn
     | Kill

@@ -5,8 +5,6 @@ new resource would then have one node after another fenced. So after such a star
 failed stop is followed by a probe, and counts as successful if that finds nothing running.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.agents.outcome import ARGS, CONFIGURED, INSTALLED, PERM

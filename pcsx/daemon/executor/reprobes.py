@@ -5,8 +5,6 @@ run although the cluster did not start them (`pe/probing/reprobe_scopes.py`). Th
 whether such a probe contradicts the history.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Final

@@ -3,8 +3,6 @@
 This gives a quick answer to the tools that agents call.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

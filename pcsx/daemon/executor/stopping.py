@@ -5,8 +5,6 @@ kill, the virtual IPs go first, and a *killable* resource that has not stopped b
 stop that kills it, whatever the order.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import replace
 

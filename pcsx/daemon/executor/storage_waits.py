@@ -3,8 +3,6 @@
 `readiness/suspended_storage.py` says which resources are waiting.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Final
 

@@ -5,8 +5,6 @@ operations of one transition, or the recurring monitors. Hundreds of slow starts
 a time, while a failure is noticed and recovered beside them.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 MIN_DEFAULT_LIMIT: Final = 8

@@ -4,8 +4,6 @@ The node reports their state as unknown. It probes them itself if it must stop i
 a DC.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
 from typing import Final

@@ -1,7 +1,5 @@
 """Converts a fencing case (one request to fence a node, with its result) to JSON for clients."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from pcsx.common.status_model import FencingCase

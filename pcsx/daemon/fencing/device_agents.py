@@ -1,7 +1,5 @@
 """The configured fence devices: what the agent of each can do, and how it is called."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import Final
@@ -23,7 +21,7 @@ _REBOOT_PARAMS: Final = ("pcmk_reboot_action", "pcmk_reboot_timeout", "pcmk_rebo
 """Parameters by which a user sets how a device reboots a node."""
 _FENCING_ACTIONS: Final = ("off", "reboot")
 
-Metadata = Mapping[tuple[str, str, str], AgentDescription]
+type Metadata = Mapping[tuple[str, str, str], AgentDescription]
 
 
 class DeviceAgents:

@@ -3,8 +3,6 @@
 These are Pacemaker's `pcmk_*` parameters, which are for the fencer and not for the agent.
 """
 
-from __future__ import annotations
-
 import sys
 
 from pcsx.cib.nodes.fence_delays import delay_base_ms, delay_max_ms

@@ -10,8 +10,6 @@ For example, with the default timing the first node has the 15 s after the loss,
 the next 15 s. From then on they alternate, with a pause of 10 s (`cut_ms`) before each turn.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from itertools import cycle

@@ -22,8 +22,6 @@ The survivor of a two-node cluster fences without quorum (the *solo rule*). Both
 so they take *turns*, and `TurnGuard` limits when an agent may run.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator
 from dataclasses import field, replace
@@ -153,7 +151,7 @@ class AskDevices:
     target: str
 
 
-FencerEvent = (
+type FencerEvent = (
     FenceTarget
     | CancelFencing
     | HandOverFencing
@@ -180,7 +178,7 @@ class FenceDone:
     took_ms: int
 
 
-FencerEffect = Spawn | LoadAgent | Kill | FenceDone | Note
+type FencerEffect = Spawn | LoadAgent | Kill | FenceDone | Note
 
 
 # --- internal state ---

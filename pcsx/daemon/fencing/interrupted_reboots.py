@@ -6,8 +6,6 @@ can carry it out. If quorum was lost too, the partition's local DC gives the req
 own `Fencer`, without a case. `switch_on.py` does the same in a two-node cluster.
 """
 
-from __future__ import annotations
-
 from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.fencing.fencer import POWER_ON_CASE_MAX, FenceDone, Fencer, FenceTarget

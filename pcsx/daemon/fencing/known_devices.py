@@ -13,8 +13,6 @@ There are three ways to ask whether a device reaches a node, and each returns No
 A *candidate* is a device that reaches the target, or of which that is unknown.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from typing import Final, NamedTuple
 

@@ -5,8 +5,6 @@ reset only if it cannot. The other nodes do not learn which happened. So users a
 lease has expired, and never that it was fenced.
 """
 
-from __future__ import annotations
-
 from functools import cached_property
 from typing import Final
 

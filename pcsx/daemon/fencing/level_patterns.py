@@ -4,8 +4,6 @@ The patterns are user-supplied regular expressions, which can be slow, so a chil
 them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 from itertools import product

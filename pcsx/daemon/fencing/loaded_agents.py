@@ -8,8 +8,6 @@ include the action. Meanwhile it logs in to its device, in parallel with the pow
 `io/children.py` preloads only bundled agents; it starts any other when the fencer calls it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Final
 

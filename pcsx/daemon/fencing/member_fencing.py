@@ -9,8 +9,6 @@ The survivor of a two-node cluster has no quorum and fences under the *solo rule
 *proof*: an entry which records that its partner's boot was fenced.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
 from functools import partial

@@ -8,8 +8,6 @@ Otherwise the device gets one *trial* while the node is healthy: two concurrent 
 longer than one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import Final
 

@@ -7,8 +7,6 @@ nothing. The Raft log determines which *boot* (run of the daemon) of the partner
 `SoloFencing` acts on it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from pcsx.cib.document import Cib

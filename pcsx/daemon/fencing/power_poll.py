@@ -4,8 +4,6 @@ Unlike the results of `PowerWatch`, these prove nothing: the device may never ha
 as on. An *off* only ends a wait, and the node is then fenced as usual.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

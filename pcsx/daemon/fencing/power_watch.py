@@ -20,8 +20,6 @@ So `level_without_power` trusts an *off* only if all of these hold:
 For each node, only the member that would fence it runs the queries; `silent_nodes.py` selects it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import replace
 from enum import Enum

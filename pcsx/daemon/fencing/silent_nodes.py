@@ -8,8 +8,6 @@ without waiting for the usual timeout. Faulty devices are reported to all member
 A *boot* is one run of a node's daemon, and a *case* is a fencing request in the log.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final, Protocol
 

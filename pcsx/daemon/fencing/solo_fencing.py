@@ -11,8 +11,6 @@ that, a success counts as proof as long as the log still needs one. `fence_race.
 delay and the turns, and the fencer keeps an attempt within its turn.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from dataclasses import replace
 from typing import Final
@@ -55,8 +53,8 @@ class SoloInputs:
     """Why nothing can be done yet, as text for users."""
 
 
-SoloEvent = SoloInputs | FenceIntentRecorded | FenceDone | Proposed | Tick
-SoloEffect = RecordFenceIntent | FenceTarget | CancelFencing | FenceProof | Note
+type SoloEvent = SoloInputs | FenceIntentRecorded | FenceDone | Proposed | Tick
+type SoloEffect = RecordFenceIntent | FenceTarget | CancelFencing | FenceProof | Note
 
 
 @dataclass(frozen=True, slots=True)

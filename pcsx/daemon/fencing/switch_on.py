@@ -5,8 +5,6 @@ stays off. Neither node may continue alone after a restart, so no service would 
 administrator intervenes. In the code, a *boot* is one numbered run of a node's daemon.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Final
 

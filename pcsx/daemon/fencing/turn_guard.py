@@ -6,8 +6,6 @@ harmless at any time, and an agent that is still running at the end of the turn 
 `fence_race.py` computes the turns.
 """
 
-from __future__ import annotations
-
 from dataclasses import field
 from typing import Final
 

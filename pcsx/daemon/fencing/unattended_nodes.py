@@ -5,8 +5,6 @@ scheduler does not fence such an *unattended* node. So one member polls the node
 Once they report it as off, the leader has it fenced, and its services start elsewhere.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import field
 from typing import Final

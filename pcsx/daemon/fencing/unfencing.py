@@ -6,11 +6,9 @@ given. Run elsewhere, `fence_scsi` would register the target's key for the wrong
 later fencing would cut off that machine. For a node outside the cluster, `on` powers it on.
 """
 
-from __future__ import annotations
-
 from pcsx.daemon.fencing.known_devices import KnownDevices
 
-Levels = list[tuple[str, ...]]
+type Levels = list[tuple[str, ...]]
 
 
 def unfencers(known: KnownDevices, devices: set[str], target: int, others: list[int]) -> list[int]:

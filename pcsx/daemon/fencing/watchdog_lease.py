@@ -4,8 +4,6 @@ The watchdog is fed while the lease is held, or once nothing that must run once 
 Each confirmation of a leader by a quorum renews the lease (docs/internals/watchdogs.md).
 """
 
-from __future__ import annotations
-
 from enum import Enum, auto
 
 from pcsx.daemon.state.lease_times import GRACE_MS, LeaseTimes

@@ -14,8 +14,6 @@ A watchdog in `pcsx.toml` is armed except in maintenance mode. Any other is arme
 cluster asks for it. For another timeout, the watchdog is withdrawn, disarmed and armed again.
 """
 
-from __future__ import annotations
-
 from pcsx.common.fencing_hardware import WatchdogFault, WatchdogHealth, WatchdogSearch
 from pcsx.common.watchdog_tests import TEST_DURATION, WatchdogTest, WatchdogVerdict
 from pcsx.daemon.fencing.watchdog_promise import WatchdogPromise

@@ -4,8 +4,6 @@ A value binds this node from the moment at which it is sent. It stops doing so o
 received a later one, and the log has recorded that too.
 """
 
-from __future__ import annotations
-
 from pcsx.daemon.state.watchdog_attribute import QUORUM_SUFFIX, WatchdogAnnounced, parse_watchdog
 
 

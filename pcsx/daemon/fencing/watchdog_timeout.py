@@ -4,8 +4,6 @@ The quorum option `watchdog_timeout` is a duration or `auto`, which `cluster set
 cluster without the option leaves the timeout to each node. A timeout in `pcsx.toml` always wins.
 """
 
-from __future__ import annotations
-
 import math
 from typing import Final
 

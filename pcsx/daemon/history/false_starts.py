@@ -3,8 +3,6 @@
 As for a command (`shell/procedures/health.py`), it must stay up and pass its health checks.
 """
 
-from __future__ import annotations
-
 from pcsx.cib.resources.health_checks import PASSED_PREFIX, configured
 from pcsx.common.health import STABLE_S
 from pcsx.daemon.state.cluster_state import ClusterState

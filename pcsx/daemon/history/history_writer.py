@@ -12,8 +12,6 @@ Ticks happen only with quorum. The leader ticks every `BATCH_MS`; every `IDLE_MS
 waiting, and every `URGENT_MS` if events would soon be lost. Another member ticks only to share.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Collection, Mapping
 from itertools import chain

@@ -10,8 +10,6 @@ because it was lost, rather than on request or after a resource failure. Its `ve
 while it is open, and "done" after success.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """Turns the results of resource operations into events of the cluster's history."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 
@@ -29,7 +27,7 @@ _TASKS: Final = {
     "migrate_from": EventTask.MIGRATE,
 }
 """The event for the success of each operation."""
-_KindAndTask = tuple[EventKind, EventTask]
+type _KindAndTask = tuple[EventKind, EventTask]
 
 
 def recorded(text: str) -> str:

@@ -4,8 +4,6 @@ The server (`agents/bundled/fork_server.py`) is started at the first such call. 
 cannot take is left to the caller, who starts the same agent as an ordinary program.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import socket
@@ -27,7 +25,7 @@ MODULES: Final = {f"{_DIRECTORY}/facts.py": f"{bundled.__name__}.facts", **PRELO
 _PER_CALL: Final = ("OCF_", "PCSX_KILL")
 """Any other variable that changes replaces the server, for which a kill has no time."""
 
-ServerStarter = Callable[[tuple[str, ...], dict[str, str], int], int]
+type ServerStarter = Callable[[tuple[str, ...], dict[str, str], int], int]
 """Starts a program with these arguments, environment and stdin, and returns its PID."""
 
 

@@ -1,7 +1,5 @@
 """Checks in advance that the programs and files that alerts need exist on this node."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Iterator
 from typing import Final

@@ -1,7 +1,5 @@
 """Watches for interfaces that lose or regain their carrier, or that lose an address."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from collections.abc import Callable
@@ -59,7 +57,7 @@ async def watch_addresses(feed: Callable[[AddressRemoved], None]) -> None:
 async def _read_state() -> frozenset[str] | None:
     try:
         return await in_a_thread(disconnected_interfaces)
-    except (OSError, RuntimeError):  # an interface was removed just now, or no thread is left
+    except OSError, RuntimeError:  # an interface was removed just now, or no thread is left
         return None
 
 

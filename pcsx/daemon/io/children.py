@@ -13,8 +13,6 @@ A placeholder process (`true`) is started first and left unreaped to reserve the
 program then joins that group.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import errno
@@ -256,7 +254,7 @@ class Children:
         except ProcessLookupError:
             self._loop.call_soon(self._exited, number, Exit(code=0))
             return True
-        except (AttributeError, OSError):
+        except AttributeError, OSError:
             return False
 
         def on_exit() -> None:
@@ -635,7 +633,7 @@ def _read_secret(secret: Secret) -> str | None:
             if digest_file.read_text().strip().lower() not in digests:
                 return None
         return raw.decode().rstrip("\n")
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
 
 
@@ -660,5 +658,5 @@ def _make_stdin_file(text: bytes) -> int:
 def _open_pidfd(pid: int) -> int:
     try:
         return os.pidfd_open(pid)  # noqa: TID251
-    except (AttributeError, OSError):
+    except AttributeError, OSError:
         return -1

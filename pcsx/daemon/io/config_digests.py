@@ -4,8 +4,6 @@ The digests are keyed, because every member and client receives them. With a pla
 test guesses of a password in an environment file.
 """
 
-from __future__ import annotations
-
 import hmac
 import os
 from collections.abc import Callable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Find the paths that a program's configuration files and scripts name."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterable, Iterator

@@ -9,8 +9,6 @@ Root in the container can put anything into that directory, so no symbolic link 
 only pipes and new files are opened.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import errno

@@ -12,8 +12,6 @@ The scripts are on disk, because `/run` may be mounted noexec, and are written i
 pipes are in `/run`, because even using a pipe can block on the disk that holds its directory.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import errno

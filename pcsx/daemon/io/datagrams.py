@@ -1,7 +1,5 @@
 """Sends single UDP datagrams, for the notices that tell peers that this daemon has died."""
 
-from __future__ import annotations
-
 import contextlib
 import socket
 

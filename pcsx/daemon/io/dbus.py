@@ -5,8 +5,6 @@ while the bus restarts. The system bus is the second choice. Only the types that
 supported. `units.py` interprets the messages.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os
@@ -305,7 +303,7 @@ class Bus:
                     self._on_signal(message)
                 elif waiting is not None and not waiting.done():
                     waiting.set_result(message)
-        except (OSError, EOFError, ValueError, struct.error):
+        except OSError, EOFError, ValueError, struct.error:
             pass
         finally:
             self.close()

@@ -4,8 +4,6 @@ Cluster traffic normally passes through the heartbeat process (*heart*). It also
 socket for each link, and passes it to the main process, which uses it here.
 """
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from collections.abc import Callable, Sequence
@@ -55,7 +53,7 @@ class DirectSockets:
         for link, address, packets in messages:
             try:
                 send_all(self._links[link], packets, address)
-            except (KeyError, OSError):
+            except KeyError, OSError:
                 continue
         return frames
 

@@ -4,8 +4,6 @@ The discovered addresses are only hints and are not trusted. The `zeroconf` libr
 thread when it is first needed.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os
@@ -13,6 +11,9 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import suppress
 from ipaddress import ip_address
 from typing import Any, Final
+
+lazy from zeroconf import DNSQuestionType, ServiceInfo, ServiceStateChange
+lazy from zeroconf.asyncio import AsyncServiceBrowser, AsyncZeroconf
 
 from pcsx.daemon.effects import Announce
 from pcsx.daemon.events import NodeDiscovered
@@ -62,8 +63,6 @@ class MdnsDiscovery:
         await self.announce(Announce(False))
 
     async def _register(self, zeroconf: Any, order: Announce, addresses: list[str]) -> None:
-        from zeroconf import ServiceInfo
-
         # Discovery is optional, so no error of the library may stop the daemon.
         with suppress(Exception):
             info = ServiceInfo(
@@ -87,9 +86,6 @@ class MdnsDiscovery:
                 await self._search(zeroconf, until)
 
     async def _search(self, zeroconf: Any, until: float) -> None:
-        from zeroconf import DNSQuestionType, ServiceStateChange
-        from zeroconf.asyncio import AsyncServiceBrowser
-
         names: dict[str, str] = {}
 
         def on_change(**change: Any) -> None:
@@ -154,8 +150,6 @@ class MdnsDiscovery:
 
 
 def _import_zeroconf() -> Any:
-    from zeroconf.asyncio import AsyncZeroconf
-
     return AsyncZeroconf
 
 

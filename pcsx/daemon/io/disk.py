@@ -16,8 +16,6 @@ damage: it was never acknowledged, and is erased. `hard` has two *slots* that ar
 `decided` is the (index, term) of a committed entry, or (0, 0); it is only a hint, and may be lost.
 """
 
-from __future__ import annotations
-
 import errno
 import hashlib
 import json
@@ -68,7 +66,7 @@ _BEYOND_ANY_INDEX: Final = 1 << 64
 _ZEROS: Final = bytes(1024 * 1024)
 _READ_BYTES: Final = 64 * 1024
 
-Answer = Callable[[Persisted | PersistFailed], None]
+type Answer = Callable[[Persisted | PersistFailed], None]
 
 
 # --- creation and recovery ------------------------------------------------------------------------
@@ -159,7 +157,7 @@ def _replay(path: Path, slot: wal.Slot | None, snapshot: tuple[int, int]) -> wal
 def _read_peers(path: Path) -> RingConfig | None:
     try:
         return RingConfig.from_bytes(_read(path / _PEERS))
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         return None
 
 
@@ -278,7 +276,7 @@ def _read_snapshot(path: Path, stem: str) -> Snapshot | None:
             return None
         config = RingConfig.from_bytes(str(meta["config"]).encode())
         return Snapshot(natural(meta["index"]), natural(meta["term"]), config, state)
-    except (OSError, ValueError, KeyError, TypeError, AttributeError):
+    except OSError, ValueError, KeyError, TypeError, AttributeError:
         return None
 
 

@@ -5,8 +5,6 @@ settings (PCSX_...). From the daemon's environment they get only the names in `P
 behaves the same however the daemon was started.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Iterable, Mapping

@@ -3,8 +3,6 @@
 The data is read from /proc before the child is killed, because afterwards it is gone.
 """
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 from typing import Final

@@ -5,8 +5,6 @@ and the *brain* (everything else). A process that fails writes its traceback the
 immediately, so the effects of an incomplete step are never performed.
 """
 
-from __future__ import annotations
-
 import contextlib
 import faulthandler
 import os

@@ -1,7 +1,5 @@
 """POSIX access lists of files, in the form that Linux stores (`linux/posix_acl_xattr.h`)."""
 
-from __future__ import annotations
-
 import os
 import struct
 from typing import Final

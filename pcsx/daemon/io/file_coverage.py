@@ -1,7 +1,5 @@
 """Tells the file service which files a readiness round has found, and reports its remarks."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Sequence
 from dataclasses import replace

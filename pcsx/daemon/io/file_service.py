@@ -4,8 +4,6 @@ It is started on first use, and from then on with the daemon. A cluster without 
 therefore has no such process.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

@@ -1,7 +1,5 @@
 """Whether this machine is in FIPS mode, and which cipher suites it can use."""
 
-from __future__ import annotations
-
 from functools import cache
 from pathlib import Path
 from typing import Final

@@ -5,8 +5,6 @@ iteration are combined into one piece. Frames that the kernel cannot accept yet 
 to a limit. Beyond it, whole frames are dropped and counted.
 """
 
-from __future__ import annotations
-
 import contextlib
 import socket
 import struct
@@ -158,9 +156,9 @@ class FrameSocket:
         while self._queued:
             try:
                 self._end.send(self._queued[0], socket.MSG_NOSIGNAL)
-            except (BlockingIOError, InterruptedError):
+            except BlockingIOError, InterruptedError:
                 return
-            except (BrokenPipeError, ConnectionResetError):
+            except BrokenPipeError, ConnectionResetError:
                 # The other side has closed, but its last frames may still wait to be read.
                 self._queued.clear()
                 break
@@ -173,7 +171,7 @@ class FrameSocket:
         for _ in range(_READS_MAX):
             try:
                 piece, rights, _, _ = self._end.recvmsg(_PIECE + 1, _DESCRIPTORS, _CLOSED_AT_EXEC)
-            except (BlockingIOError, InterruptedError):
+            except BlockingIOError, InterruptedError:
                 break
             except ConnectionResetError:
                 continue  # the peer closed with unread data; its own frames can still be read

@@ -3,8 +3,6 @@
 `common/start_guards.py` describes both. `units.py` calls this, because it knows the units' states.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 from collections.abc import Callable, Collection

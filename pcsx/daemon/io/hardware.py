@@ -5,8 +5,6 @@ firmware UUID, and often a different address. Each of these can also change in a
 so a machine counts as a copy only if two of them differ (docs/internals/ring.md 8.17).
 """
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Final
@@ -44,7 +42,7 @@ def load(file: Path) -> Hardware:
     try:
         content = json.loads(file.read_bytes())
         return Hardware(str(content["uuid"]), frozenset(map(str, content["macs"])))
-    except (OSError, ValueError, KeyError, TypeError):
+    except OSError, ValueError, KeyError, TypeError:
         return Hardware()
 
 

@@ -12,8 +12,6 @@ from 0. The protocol and all its decisions are in `ring/transport/heart.py`. A w
 block, so only `watchdog_thread.py` calls it.
 """
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import gc
@@ -303,7 +301,7 @@ class _Loop:
         for _ in range(READS_MAX):
             try:
                 data, source, arrived_ms = bound.receive_quiet()
-            except (BlockingIOError, InterruptedError):
+            except BlockingIOError, InterruptedError:
                 return
             except OSError as error:
                 self._count_error("receive", error)
@@ -319,7 +317,7 @@ class _Loop:
         for _ in range(READS_MAX):
             try:
                 data, source = receive(DATAGRAM_MAX)
-            except (BlockingIOError, InterruptedError):
+            except BlockingIOError, InterruptedError:
                 return
             except OSError as error:
                 self._count_error("receive", error)
@@ -403,7 +401,7 @@ class _Loop:
             return
         try:
             self._supervisor.send(self._death_notices, socket.MSG_NOSIGNAL)
-        except (BlockingIOError, InterruptedError):
+        except BlockingIOError, InterruptedError:
             return
         except OSError as error:
             self._count_error("notices", error)

@@ -9,8 +9,6 @@ Only bundled agents are preloaded, because pcsx cannot know what another program
 reads its options. They get the options without the action in advance, and use them to log in.
 """
 
-from __future__ import annotations
-
 import socket
 from pathlib import Path
 from typing import Final

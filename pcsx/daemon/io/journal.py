@@ -4,8 +4,6 @@ The journal may stop reading, as journald does on a slow disk. No process of the
 it, so `make_nonblocking` replaces stderr with a stream that buffers some lines and drops the rest.
 """
 
-from __future__ import annotations
-
 import contextlib
 import io
 import os
@@ -46,7 +44,7 @@ def reads_priorities() -> bool:
         return False
     try:
         status = os.fstat(sys.stderr.fileno())
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False
     return (str(status.st_dev), str(status.st_ino)) == (device, inode)
 

@@ -4,8 +4,6 @@ Whoever has the key gets root on any machine that waits to join with it. A key a
 the default one is left alone, because somebody has chosen to manage it there.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from typing import Final

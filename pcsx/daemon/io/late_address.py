@@ -1,7 +1,5 @@
 """Waits for the configured `address`, which the machine may get only after the daemon starts."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from typing import Final

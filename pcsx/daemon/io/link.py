@@ -7,8 +7,6 @@ reads unencrypted bytes, but it decides only which process verifies a packet and
 forging them gains nothing.
 """
 
-from __future__ import annotations
-
 import contextlib
 import ctypes
 import errno
@@ -43,7 +41,7 @@ _TIMESPEC: Final = struct.Struct("@ll")
 _STEERING_UNSUPPORTED: Final = (errno.ENOPROTOOPT, errno.EINVAL, errno.EPERM, errno.EOPNOTSUPP)
 _ANCILLARY: Final = socket.CMSG_SPACE(_TIMESPEC.size)
 
-Instruction = tuple[int, int, int, int]
+type Instruction = tuple[int, int, int, int]
 """An instruction of the kernel's packet filter: code, jump if true, jump if false, constant."""
 
 _MAGIC_FILTER: Final[Sequence[Instruction]] = (

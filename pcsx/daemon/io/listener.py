@@ -9,8 +9,6 @@ client that disconnects in the meantime remains registered for up to `LOOK_UP_S`
 has sent is still handled.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import grp

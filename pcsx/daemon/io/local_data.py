@@ -6,8 +6,6 @@ refers to. For a job, it is a file that its last run has left. The search runs i
 the daemon, and `readiness/machine/data_files.py` has its rules.
 """
 
-from __future__ import annotations
-
 import os
 import pwd
 import re

@@ -4,8 +4,6 @@ The worker forks one process per node, so each has a copy of the worker's CIB. T
 the lowest priority, unless its node has already stopped sending heartbeats.
 """
 
-from __future__ import annotations
-
 import gc
 import os
 import pickle
@@ -25,7 +23,7 @@ _NICE: Final = 19
 _PAUSE_FACTOR: Final = 1.0
 """The pause after each plan, as a multiple of the time that it took."""
 
-PlanResult = tuple[Any, float | None, bool] | None
+type PlanResult = tuple[Any, float | None, bool] | None
 """A plan, its expiry as a Unix time, and whether it fences the lost node.
 
 None means that the scheduler failed.

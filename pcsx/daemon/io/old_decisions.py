@@ -4,8 +4,6 @@ The pickles name classes, and hold the values of their fields in order. They are
 lists, so today's classes can change freely, and no pickle can call anything else.
 """
 
-from __future__ import annotations
-
 import io
 import json
 import pickle
@@ -67,7 +65,7 @@ def convert_decision(head: bytes, body: bytes) -> tuple[bytes, bytes] | None:
         # After a crash in the middle of a conversion, the body is JSON already.
         if result and (stored := zlib.decompress(result)).startswith(pickle.PROTO):
             result = packed(_to_json(stored).encode())
-    except (ValueError, LookupError, TypeError, EOFError, zlib.error, pickle.UnpicklingError):
+    except ValueError, LookupError, TypeError, EOFError, zlib.error, pickle.UnpicklingError:
         return None
 
     header["result"] = len(result)

@@ -1,7 +1,5 @@
 """The addresses at which other machines may reach this one, read from the kernel by netlink."""
 
-from __future__ import annotations
-
 import fcntl
 import socket
 import struct
@@ -52,7 +50,7 @@ def source_to(host: str) -> str:
         with socket.socket(family, socket.SOCK_DGRAM) as probe:
             probe.connect((host, 9))
             return str(probe.getsockname()[0])
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return ""
 
 

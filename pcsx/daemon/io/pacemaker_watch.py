@@ -1,7 +1,5 @@
 """Watches for a Pacemaker that runs on this machine, beside which pcsx must not manage anything."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from typing import Final
@@ -27,7 +25,7 @@ class PacemakerWatch:
         """Look for Pacemaker once."""
         try:
             is_running = bool(await in_a_thread(lambda: running_services(PACEMAKER)))
-        except (OSError, RuntimeError):  # out of descriptors or threads; the last result stands
+        except OSError, RuntimeError:  # out of descriptors or threads; the last result stands
             return
         if is_running != self._is_running:
             self._is_running = is_running

@@ -6,8 +6,6 @@ this boot's kernel has died, so the crash kernel needs just a UDP sender (`contr
 panic`).
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterable
 from typing import Final

@@ -10,8 +10,6 @@ to the first pending job. `PrepareLoss` is an order but not a job: it lets the w
 the loss of a node, and has no answer.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import pickle
@@ -47,7 +45,7 @@ TRIALS_MAX: Final = 1024
 _PREPARING_MAX: Final = 16
 """`PrepareLoss` is dropped while this many requests are queued."""
 
-_Job = PlanTransition | ComputeStatus | TryPlan
+type _Job = PlanTransition | ComputeStatus | TryPlan
 
 
 class _WorkerLostError(Exception):

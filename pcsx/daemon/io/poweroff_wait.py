@@ -5,8 +5,6 @@ node would be fenced at once, while the service is still saving its data. To the
 looks like a slow stop, and it ends within the stop's timeout.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import Awaitable, Callable

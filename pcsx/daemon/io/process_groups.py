@@ -5,8 +5,6 @@ old main process (*brain*) left behind. Each group has an empty file in the run 
 data is in the file's name, so a record is never half written.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import signal

@@ -5,8 +5,6 @@ resource. A *precheck* runs them for a change that is not committed yet. The for
 daemon's state, so it builds the CIB itself (`order.read`), without blocking the event loop.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import gc
@@ -15,7 +13,7 @@ import signal
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 from pcsx.catalog.tables import CONTAINER_AGENTS
 from pcsx.cib.alerting.alerts import alert_recipients
@@ -46,8 +44,6 @@ _NICE: Final = 10
 """The niceness of a job, which gives it a tenth of a service's CPU share. With a smaller share,
 agents would time out on a busy machine.
 """
-
-_T = TypeVar("_T")
 
 
 class ReadinessWork:
@@ -141,7 +137,7 @@ class ReadinessWork:
         return RoundResult(result.report, cache)
 
 
-async def _result_or_error(job: Awaitable[_T]) -> _T | PcsxError:
+async def _result_or_error[T](job: Awaitable[T]) -> T | PcsxError:
     try:
         return await job
     except OSError as error:
@@ -150,7 +146,7 @@ async def _result_or_error(job: Awaitable[_T]) -> _T | PcsxError:
         return error
 
 
-async def _await_result(pid: int, pipe: int, kind: type[_T]) -> _T:
+async def _await_result[T](pid: int, pipe: int, kind: type[T]) -> T:
     data, status = await in_a_thread(partial(wait_for_child, pid, pipe))
     if status == -signal.SIGALRM:
         raise Failed(f"it took more than {TIMEOUT_S // 60} minutes")

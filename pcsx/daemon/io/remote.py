@@ -4,8 +4,6 @@ The file holds a `RemoteCredentials`: the node's registration with the cluster, 
 credentials and its boot counter.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from pcsx.daemon.io.state import REMOTE, unusable_remote_error

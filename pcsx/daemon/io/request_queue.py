@@ -3,8 +3,6 @@
 Each user has a queue, and the queues are served round-robin, so no user can starve another.
 """
 
-from __future__ import annotations
-
 from collections import Counter, deque
 from typing import Final
 

@@ -3,8 +3,6 @@
 Concurrency is limited per user, so that one user cannot block the others.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter, defaultdict
 from collections.abc import Callable

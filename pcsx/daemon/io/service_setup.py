@@ -1,13 +1,14 @@
 """Reads the certificates and the free space that the start checks need."""
 
-from __future__ import annotations
-
 import os
 import re
 import time
 from collections.abc import Iterator
 from datetime import UTC
 from typing import Final
+lazy import ssl
+
+lazy from cryptography import x509
 
 from pcsx.readiness.machine.needs import Unmet
 
@@ -20,15 +21,13 @@ _PEM_CERTIFICATE: Final = re.compile(
 
 def has_expired(path: str) -> bool:
     """Return whether the first certificate in the file *path* has expired."""
-    from cryptography import x509  # slow to import, and most clusters need it nowhere else
-
     if not os.path.isfile(path):
         return False
     try:
         with open(path, "rb") as file:
             pem = _PEM_CERTIFICATE.search(file.read(_CERTIFICATE_BYTES))
         certificate = x509.load_pem_x509_certificate(pem[0] if pem else b"")
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False  # the server's own test reports that
     end = getattr(certificate, "not_valid_after_utc", None) or certificate.not_valid_after
     return end.replace(tzinfo=UTC).timestamp() < time.time()
@@ -36,8 +35,6 @@ def has_expired(path: str) -> bool:
 
 def check_key_pair(certificate: str, key: str) -> Iterator[Unmet]:
     """Require that OpenSSL can load the file *certificate* with the private key in *key*."""
-    import ssl
-
     unchecked = Unmet(f"its certificate {certificate} was not checked", is_unknown=True)
     # The server's own configuration test reports missing files. A path that is missing here may
     # also contain a variable or name a hardware token.

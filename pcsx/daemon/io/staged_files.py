@@ -3,8 +3,6 @@
 An operation of a resource without such files goes straight through, at the cost of a `stat` or two.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -10,8 +10,6 @@ is a dependency that is not running here and could explain a failure, such as th
 the configuration file, which *moves with the service*. It makes a failure unverified, never a pass.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
@@ -557,6 +555,6 @@ def _fingerprint_files(paths: Sequence[str]) -> str:
         try:
             status = os.stat(path)
             states.append(f"{status.st_size} {status.st_mtime_ns} {status.st_mode};".encode())
-        except (OSError, ValueError):
+        except OSError, ValueError:
             states.append(b";")
     return fast_checksum_of(states)

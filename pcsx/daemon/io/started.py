@@ -6,8 +6,6 @@ files, because parameters may be secret. A `RecordedOperation` names an operatio
 to store for it, and the file.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os
@@ -75,7 +73,7 @@ def read(run_dir: str) -> tuple[tuple[str, StartRecord], ...]:
             tracked = record.get("tracked") is True
             started = StartRecord((standard, provider, type_), params, in_progress, tracked)
             records.append((file.name.removesuffix(_SUFFIX), started))
-        except (OSError, ValueError, KeyError, TypeError):
+        except OSError, ValueError, KeyError, TypeError:
             continue
     return tuple(records)
 

@@ -11,8 +11,6 @@ reboot has its marker in the run directory instead.
 These functions block, so they run in threads or before the event loop starts.
 """
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import fcntl

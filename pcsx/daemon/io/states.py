@@ -5,8 +5,6 @@ new thread each time: an lxml tree shares a name dictionary with the thread that
 other parser may modify that dictionary.
 """
 
-from __future__ import annotations
-
 import asyncio
 from functools import partial
 
@@ -27,5 +25,5 @@ async def decode(state: bytes) -> Ledger | None:
     """Return the ledger in *state*, or None if it is invalid."""
     try:
         return await in_a_thread(partial(Ledger.restored, state))
-    except (PcsxError, Malformed, ValueError, KeyError, TypeError, AttributeError):
+    except PcsxError, Malformed, ValueError, KeyError, TypeError, AttributeError:
         return None

@@ -3,8 +3,6 @@
 A damaged state directory results in one error with repair steps, before anything is discarded.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from pcsx.common.lean import dataclass

@@ -5,8 +5,6 @@ is a stranger (unauthenticated) until `TrustStream`. Strangers have separate con
 limits, so they cannot exhaust those of authenticated peers.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import errno
@@ -43,7 +41,7 @@ _NUMERIC: Final = socket.NI_NUMERICHOST | socket.NI_NUMERICSERV
 _SEGMENTS_SENT: Final = struct.Struct("136xI")
 """The field `tcpi_segs_out` of Linux's `struct tcp_info`."""
 
-Feed = Callable[[StreamOpened | StreamData | StreamClosed], None]
+type Feed = Callable[[StreamOpened | StreamData | StreamClosed], None]
 
 
 class Streams:
@@ -131,7 +129,7 @@ class Streams:
             reason = errno.errorcode.get(error.errno or 0, str(error))
             self._feed(StreamClosed(order.stream, reason))
             return
-        except (OverflowError, ValueError):  # a port above 65535, an invalid name
+        except OverflowError, ValueError:  # a port above 65535, an invalid name
             self._feed(StreamClosed(order.stream, "EINVAL"))
             return
         if connection:

@@ -15,8 +15,6 @@ and keep running. If the supervisor itself is killed, the next one kills the rec
 its first boot (`process_groups.py`).
 """
 
-from __future__ import annotations
-
 import contextlib
 import gc
 import os
@@ -75,9 +73,9 @@ _STUCK: Final = (
     "an operation could not be killed, so the daemon is exiting; this node should be fenced"
 )
 
-RunHeart = Callable[[socket.socket, socket.socket], int]
+type RunHeart = Callable[[socket.socket, socket.socket], int]
 """Runs the heart with its sockets to the brain and to the supervisor; returns the exit status."""
-RunBrain = Callable[[socket.socket, socket.socket], int]
+type RunBrain = Callable[[socket.socket, socket.socket], int]
 """Runs the brain with its sockets to the heart and to the supervisor; returns the exit status.
 
 Status 0 means that this node has left the cluster cleanly, and stops the daemon.
@@ -369,7 +367,7 @@ def _read_messages(boot: _Boot, source: socket.socket) -> bool:
     while True:
         try:
             message = source.recv(_MESSAGE_MAX)
-        except (BlockingIOError, InterruptedError):
+        except BlockingIOError, InterruptedError:
             return True
         except OSError:
             return False

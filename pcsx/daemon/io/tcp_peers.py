@@ -1,7 +1,5 @@
 """Lists who is connected to a TCP server on this machine, and how much each has sent."""
 
-from __future__ import annotations
-
 import socket
 import struct
 from collections.abc import Iterator

@@ -3,18 +3,13 @@
 These are daemon threads, so a hung disk cannot keep the process from exiting.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import threading
 from collections.abc import Callable
-from typing import TypeVar
-
-T = TypeVar("T")
 
 
-async def in_a_thread(work: Callable[[], T]) -> T:
+async def in_a_thread[T](work: Callable[[], T]) -> T:
     """Return the result of *work*, run in a new thread."""
     loop = asyncio.get_running_loop()
     done: asyncio.Future[T] = loop.create_future()

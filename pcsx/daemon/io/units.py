@@ -11,8 +11,6 @@ The unit file of an `ocf:pcsx:app` resource is created and removed together with
 units are always there, so they get a start guard (`common/start_guards.py`).
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os
@@ -175,7 +173,7 @@ class Units:
             if await bus.property(MANAGER_PATH, MANAGER, "SystemState") != "stopping":
                 return False
             (jobs,) = await bus.call(MANAGER_PATH, MANAGER, "ListJobs")
-        except (DbusError, Disconnected):
+        except DbusError, Disconnected:
             return False
         return any(
             (task, state) == ("stop", "running") and unit != PCSX_UNIT
@@ -546,7 +544,7 @@ class Units:
         try:
             async with asyncio.timeout(5):
                 await bus.greet()
-        except (TimeoutError, DbusError, Disconnected):
+        except TimeoutError, DbusError, Disconnected:
             bus.close()
             return
         self._bus = bus

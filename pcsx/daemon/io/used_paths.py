@@ -1,7 +1,5 @@
 """Describes the disks and files that a resource uses here, for `readiness.comparison`."""
 
-from __future__ import annotations
-
 import os
 import stat
 from collections.abc import Callable
@@ -47,7 +45,7 @@ def describe_file(
         # A script with DOS line ends names an interpreter that ends with a carriage return.
         # `ascii` makes that visible, and the slice removes its quotes.
         return FileTraits(permissions, is_executable, missing_interpreter=ascii(missing)[1:-1])
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
 
 

@@ -1,7 +1,5 @@
 """The heart's thread for the watchdog, so that a driver that blocks delays no heartbeat."""
 
-from __future__ import annotations
-
 import os
 import threading
 from collections import deque
@@ -21,7 +19,7 @@ from pcsx.system.fencing_hardware import WatchdogFinder
 from pcsx.system.watchdog import Watchdog
 
 WatchdogCall = ArmWatchdog | PetWatchdog | DisarmWatchdog
-WatchdogResult = WatchdogArmed | WatchdogPetted | Note
+type WatchdogResult = WatchdogArmed | WatchdogPetted | Note
 
 DEFAULT_TIMEOUT_S: Final = 10
 """The timeout if neither this node nor the cluster sets one. Clusters from before 0.7 keep it."""

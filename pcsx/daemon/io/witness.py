@@ -6,8 +6,6 @@ directory contains `identity.key`, `seats/UUID.json` and `tokens.json`. The stat
 before any message that depends on it is sent. The logic is in `daemon/witness/witness.py`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import fcntl

@@ -1,7 +1,5 @@
 """The subcommands of `pcsx witness` that manage a witness's tokens and clusters."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import time

@@ -10,8 +10,6 @@ If planning is slow in this cluster, the worker uses idle time to plan for the l
 (`loss_planning.py`).
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import gc
@@ -56,7 +54,7 @@ _EXIT_POLLS: Final = 100
 _LINE_MAX: Final = 200
 _FRAMES_MAX: Final = 20
 
-StatusFunction = Callable[[Cib, DaemonFacts, datetime, bool], StateReply]
+type StatusFunction = Callable[[Cib, DaemonFacts, datetime, bool], StateReply]
 """Computes the cluster status from a CIB, for a status job."""
 
 

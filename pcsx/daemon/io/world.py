@@ -11,8 +11,6 @@ keep writes to the same files in the order of their effects. Client requests wai
 event is queued. Replies, frames and log writes are collected and sent together (`_flush_output`).
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os
@@ -871,7 +869,7 @@ class World:
         def look_up(name: str) -> tuple[str, ...]:
             try:
                 results = socket.getaddrinfo(name, None, type=socket.SOCK_DGRAM)
-            except (OSError, ValueError):  # ValueError: the name is not valid for DNS
+            except OSError, ValueError:  # ValueError: the name is not valid for DNS
                 return ()
             return tuple(dict.fromkeys(str(result[4][0]) for result in results))
 

@@ -12,8 +12,6 @@ only a `PeerRequest`. The bootstrap key or a confirmed code permits the setup re
 adopt this node. If it disconnects before it has started the cluster, the stored state is deleted.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace

@@ -6,8 +6,6 @@ to it. An announcement contains the sender's addresses and, if the sender is a n
 a chain of *admission proofs*, which show that it was admitted by nodes which the receiver knows.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Final
 

@@ -6,8 +6,6 @@ changes when `force-new` restarts the cluster without some nodes. The requests c
 `key_recovery`, `rejoin`, `snapshot_transfer` and `start_stop`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Final
 
@@ -60,7 +58,7 @@ def answer_as_member(
     try:
         lineage = natural(question["lineage"])
         request_type = str(question["ask"])
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         return {"error": "the request is invalid"}
 
     if request_type == "snapshot" and lineage == config.lineage:

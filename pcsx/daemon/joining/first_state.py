@@ -3,8 +3,6 @@
 This happens before the state is stored: a node with an unreadable state on disk could never start.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from pcsx.daemon.border import reading_input

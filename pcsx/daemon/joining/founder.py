@@ -19,8 +19,6 @@ or the time is up. The exception is `request.keep`, with which a cluster that ha
 timeout or an interruption.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import field, replace
 from typing import Final
@@ -562,7 +560,7 @@ class Founder:
         try:
             midway_ms = (peer.survey_sent_ms + int(now.wall.timestamp() * 1000)) // 2
             peer.survey = Survey.from_json(answer, midway_ms)
-        except (KeyError, ValueError, TypeError):
+        except KeyError, ValueError, TypeError:
             return self._fail(Failed(f"{peer.node.name} sent an incomplete response"))
 
         if any(other.survey is None for other in self.others):

@@ -6,8 +6,6 @@ receives the Raft log, and becomes a voter once it has caught up. If an earlier 
 deletes what it has stored.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any, ClassVar, Final
 

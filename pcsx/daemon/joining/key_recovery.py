@@ -16,8 +16,6 @@ With the keys come the nodes' `addresses`, the peer's committed `config` with it
 `not_followed` if the peer does not use this node's new address yet.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Final
 
@@ -101,7 +99,7 @@ class MoveNotAccepted:
     reason: str
 
 
-Recovered = MoveNotAccepted | NewKeys | ReportedAddresses | PeerConfig | MembershipEnded
+type Recovered = MoveNotAccepted | NewKeys | ReportedAddresses | PeerConfig | MembershipEnded
 
 
 class KeyRecovery:
@@ -307,7 +305,7 @@ def _verdict_or_keys(answer: Mapping[str, object]) -> NewKeys | MembershipEnded 
         if "verdict" in answer:
             return MembershipEnded(str(answer["verdict"]), str(answer["reason"]))
         keys = tuple(bytes.fromhex(key) for key in decode(list[str], answer["keys"]))
-    except (KeyError, TypeError, ValueError):
+    except KeyError, TypeError, ValueError:
         return None
     are_valid = keys and all(len(key) == 32 for key in keys)
     return NewKeys(keys, answer.get("quorate") is True) if are_valid else None
@@ -320,7 +318,7 @@ def parse_peer_config(
     try:
         config = RingConfig.from_bytes(hex_bytes(answer["config"]))
         newer = PeerConfig(natural(answer["index"]), config)
-    except (KeyError, TypeError, ValueError):
+    except KeyError, TypeError, ValueError:
         return None
     is_same_cluster = (config.cluster, config.lineage) == (known.cluster, known.lineage)
     return newer if is_same_cluster and config.node_with_key(me) is not None else None

@@ -4,8 +4,6 @@ Only processes in the daemon's own network and PID namespaces count, which exclu
 test networks.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.agents.types import Exit, Invocation

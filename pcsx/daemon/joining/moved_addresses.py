@@ -6,8 +6,6 @@ Unless the machine may be a clone (`original`, `contacts/move_check`), both ends
 at once, and the leader later commits it to the configuration.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from ipaddress import ip_address
 from typing import Final

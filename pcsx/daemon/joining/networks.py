@@ -1,13 +1,11 @@
 """Chooses one address for each node of a new cluster, so that all are in one network."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from ipaddress import ip_address, ip_interface
 
 from pcsx.ring.config import Address
 
-Choices = Mapping[str, Sequence[Address]]
+type Choices = Mapping[str, Sequence[Address]]
 """The candidate addresses of each node by name, the best first."""
 
 

@@ -1,7 +1,5 @@
 """Decides whether a cluster that relies on watchdogs could fence a node that wants to join."""
 
-from __future__ import annotations
-
 from pcsx.cib.document import Cib
 from pcsx.cib.nodes.fence_reach import covering
 from pcsx.cib.nodes.fencing import devices_of

@@ -9,8 +9,6 @@ them). `obstacles` are the reasons why it has not succeeded yet; they become `fa
 search, when the time is up. A `patient` request searches for its whole timeout.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from ipaddress import ip_address

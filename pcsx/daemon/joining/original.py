@@ -5,8 +5,6 @@ clone or a restored backup. If a daemon at the old address authenticates with th
 that machine is the original, and this one must stay out of the cluster.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Final
 

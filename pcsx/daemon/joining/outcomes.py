@@ -4,8 +4,6 @@
 request by which a setup queries a node's name, version, keys and clock.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 
@@ -115,7 +113,7 @@ class PeerRequest:
     """The cipher suite of the channel, and so of *key*."""
 
 
-Outcome = (
+type Outcome = (
     ProgressLine
     | ConfirmCode
     | HandshakeLimitReached

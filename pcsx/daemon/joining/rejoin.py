@@ -8,8 +8,6 @@ The request carries this node's *lineage*, the id of its log. `force-new` starts
 member can tell by it whether this node was left behind.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

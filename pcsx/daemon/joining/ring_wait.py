@@ -1,7 +1,5 @@
 """Waits until all nodes of a new cluster are members of it, and reports the missing ones."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.daemon.joining.outcomes import ProgressLine

@@ -6,8 +6,6 @@ adopted their own nodes, and report its cluster as their result. The *acceptor* 
 that accepts the winner's connection and records the adoption.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, Final
 

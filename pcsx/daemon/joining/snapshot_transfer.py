@@ -4,8 +4,6 @@ Both ends authenticate with their node keys, and the follower accepts only the l
 transfer times out, the snapshot is sent in chunks over the regular UDP transport instead.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping
 from typing import Final
@@ -97,7 +95,7 @@ class SnapshotFetcher:
                 if message is not None
                 else decode_snapshot(payload or b"")
             )
-        except (ValueError, KeyError, TypeError):
+        except ValueError, KeyError, TypeError:
             return self._end(
                 failure=str((message or {}).get("error", "the snapshot cannot be decoded"))
             )

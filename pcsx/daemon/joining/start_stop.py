@@ -5,8 +5,6 @@ A stopped node still listens on its TCP port, and trusts the nodes in its last c
 `answers_to_nodes` is the other end.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import field
 from typing import Final, TypedDict

@@ -4,8 +4,6 @@ A *survey* is a node's description of itself: its name, version, keys, clock and
 *founder* is the node on which `pcsx cluster setup` runs.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import re
 from collections.abc import Iterable, Iterator, Mapping

@@ -5,8 +5,6 @@ its own. The two ends of a setup connection reveal a translation: each sees othe
 other does. If the nodes can also reach each other at their own addresses, the setup uses those.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping
 from dataclasses import replace

@@ -8,8 +8,6 @@ A removed node may also make contact, and could forge a configuration. Cluster k
 node may have are therefore not accepted as proof (`ring/exposed_keys.py`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Final
 

@@ -11,8 +11,6 @@ generated the key cannot block the cluster. As long as a removed node may have t
 leader starts another rotation.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from hashlib import sha256
 from typing import Final
@@ -73,7 +71,7 @@ class CommitKeyFact:
     fact: TrustFact
 
 
-RotationEffect = OfferKey | StoreClusterKeys | UseClusterKeys | ReportKeyHeld | CommitKeyFact
+type RotationEffect = OfferKey | StoreClusterKeys | UseClusterKeys | ReportKeyHeld | CommitKeyFact
 
 
 class Rotation:

@@ -4,8 +4,6 @@
 node's own key. Both are pure state machines; `Keys` feeds them events and applies their effects.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from hashlib import sha256
 

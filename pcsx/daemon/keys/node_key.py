@@ -10,8 +10,6 @@ The node keeps only its one previous key. Nodes that were offline during the com
 only by the key that they know, so a key cannot be changed while a node is offline.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.common.lean import dataclass
@@ -42,7 +40,7 @@ class AskForKey:
     public: bytes
 
 
-RekeyingEffect = WriteIdentity | AcceptIdentities | AskForKey
+type RekeyingEffect = WriteIdentity | AcceptIdentities | AskForKey
 
 
 class Rekeying:

@@ -10,8 +10,6 @@ and `SETTLED` (only the new one); see `ring/suite_change.py`. Machines one stage
 suite, so the leader advances only when `_explain_wait` finds nothing for any machine.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from typing import Final
 
@@ -41,7 +39,7 @@ _STAGE_TEXTS: Final = {
     SuiteStage.SETTLED: "only the cipher suite {} is now accepted",
 }
 
-StartCallback = Callable[[PcsxError | None], list[Effect]]
+type StartCallback = Callable[[PcsxError | None], list[Effect]]
 """Called with the reason why a change was refused, or with None once it has started."""
 
 
@@ -195,7 +193,7 @@ class SuiteChanger(MemberPart):
     def _record_answer(self, id: int, answer: Mapping[str, object], suite: CipherSuite) -> None:
         try:
             self._reports[id] = SuiteReport.from_json(answer), suite
-        except (KeyError, TypeError, ValueError):
+        except KeyError, TypeError, ValueError:
             reason = answer.get("error", "invalid answer")
             self._record_failure(id, f"did not send a report ({reason})")
 

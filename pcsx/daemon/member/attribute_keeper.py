@@ -5,8 +5,6 @@ attributes of an earlier one, `Carryover.origin`, and discards them if that boot
 resources were recovered elsewhere. `origin` is 0 once that is decided.
 """
 
-from __future__ import annotations
-
 from pcsx.daemon.effects import Effect, SaveAttributes
 from pcsx.daemon.executor.attributes import Attributes, merged
 from pcsx.daemon.executor.local_node import LocalNode

@@ -7,8 +7,6 @@ tell n3 from a crashed node. Every node runs this part, which serves both sides,
 - n3 finds that n2 hears a node that it does not, and stores that in `ClusterState.left_out`.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Final

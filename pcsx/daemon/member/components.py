@@ -9,8 +9,6 @@ for child processes and other jobs, whose results go to *handler* (`daemon/owner
 lambdas refer to parts that are created later, so constructors must not call them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Any

@@ -4,8 +4,6 @@ A node reports its own crash after the restart, in two attributes. `pcsx status`
 for an hour. The other is private, and members use it as a hint if the node is lost again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

@@ -9,8 +9,6 @@ fact is applied, so that the parts never see that fact with older settings. An e
 decoded or applied is published as `EntryFailed`; `state_repair.py` handles that.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from datetime import datetime
 from typing import Final

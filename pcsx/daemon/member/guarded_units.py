@@ -1,7 +1,5 @@
 """Find the systemd units that would start a service which the cluster manages."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from enum import Enum, auto

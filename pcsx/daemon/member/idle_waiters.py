@@ -4,8 +4,6 @@ Clients that wait for any change of the status are in `change_waiters.py`, which
 here.
 """
 
-from __future__ import annotations
-
 from pcsx.common.lean import dataclass
 from pcsx.daemon.controller.controller import Controller
 from pcsx.daemon.effects import Effect

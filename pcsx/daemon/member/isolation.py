@@ -6,8 +6,6 @@ The node also reports how badly it was cut off, which decides whose copy of a se
 (`pe/recovery/surplus_copies.py`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from ipaddress import ip_address, ip_interface
 

@@ -5,8 +5,6 @@ has stopped, this node announces its virtual IPs again, and runs the services' m
 also has a virtual IP restored that another program has removed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 
 from pcsx.agents.invoke import Call, invocation_of

@@ -11,8 +11,6 @@ timed out. Without fencing, that delay ends no later than the others expect the 
 services (docs/internals/ring.md 7.29).
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.daemon.effects import Effect

@@ -10,8 +10,6 @@ this one, and `Regular` begins the next. Each member then multicasts its status 
 requests are handled in `pcsx.daemon.requests`.
 """
 
-from __future__ import annotations
-
 import json
 from collections import deque
 from collections.abc import Callable, Iterator

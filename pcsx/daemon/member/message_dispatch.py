@@ -4,8 +4,6 @@ A message is either *ordered* (delivered to all members in the same order) or *d
 node alone). Each kind of message is accepted in only one of the two ways.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.common.lean import dataclass

@@ -5,8 +5,6 @@ message would crash the sending daemon. A node's status cannot be split, so the 
 attributes is limited.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from itertools import starmap

@@ -4,8 +4,6 @@ Its new run inherits the old values (`executor/carryover.py`). Some agents lower
 promotion score from the primary's node, and the old score could get a stale replica promoted.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import field, replace
 

@@ -3,8 +3,6 @@
 Each member sends its full status at the start of a membership view, and only changes after that.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import Final

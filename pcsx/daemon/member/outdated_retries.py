@@ -3,8 +3,6 @@
 Such a start often hangs until its timeout, and the correction would have to wait for that.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from pcsx.cib.document import Cib

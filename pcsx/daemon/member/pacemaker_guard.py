@@ -5,8 +5,6 @@ cluster acts as in maintenance mode (`ClusterState.effective_cib`). The configur
 changed, so management resumes automatically, with probes, once Pacemaker has stopped.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from pcsx.daemon.effects import Effect

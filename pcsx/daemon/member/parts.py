@@ -4,10 +4,8 @@ A part can have a timer, handle messages from other nodes, and subscribe to *new
 entries and local notifications. `ports/part.py` defines the base class.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.owners import EventHandler
@@ -20,10 +18,6 @@ class _Timed(Protocol):
     def deadline_ms(self) -> int | None: ...
 
 
-_P = TypeVar("_P", bound=MemberPart)
-_T = TypeVar("_T", bound=_Timed)
-
-
 class Parts:
     """Passes ticks, messages and news to the parts, in the order of their registration."""
 
@@ -32,7 +26,7 @@ class Parts:
         self._message_handlers: dict[type, list[MessageHandler]] = {}
         self._news_handlers: dict[type, list[NewsHandler]] = {}
 
-    def add(self, part: _P) -> _P:
+    def add[P: MemberPart](self, part: P) -> P:
         """Register *part*, and return it."""
         # Skip parts without a timer, because every step reads all deadlines.
         if type(part).deadline_ms is not MemberPart.deadline_ms:
@@ -43,7 +37,7 @@ class Parts:
             self.subscribe(kind, subscriber)
         return part
 
-    def add_machine(self, machine: _T, handler: EventHandler) -> _T:
+    def add_machine[T: _Timed](self, machine: T, handler: EventHandler) -> T:
         """Register a state *machine* whose ticks go to *handler*, and return it."""
         self._timers.append((machine, lambda now: handler(Tick(), now)))
         return machine

@@ -5,8 +5,6 @@ executes only those for itself and for the remote nodes that it is connected to.
 only in the membership *view* in which it was sent.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from pcsx.cib.changes.running_state import TransientKind, kind_of

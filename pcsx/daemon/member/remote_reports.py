@@ -5,8 +5,6 @@ run of a node's daemon. A node that is gone has a `ReachReason`: `HEARD` if it w
 when it was disconnected on purpose, `LEFT` after a clean shutdown, and any other if it is lost.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from pcsx.cib.nodes.remote import NodeKind

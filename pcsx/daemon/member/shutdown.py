@@ -15,8 +15,6 @@ quorum or of its watchdog's lease stays, and resumes when that returns, unless t
 they do not.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import datetime
 from typing import Final

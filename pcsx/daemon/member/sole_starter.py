@@ -4,8 +4,6 @@ A systemd unit gets a start guard (`common/start_guards.py`). Containers and gue
 thing, so the search that finds a second copy of them kills it (`Executor`).
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from typing import Final

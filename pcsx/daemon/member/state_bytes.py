@@ -5,8 +5,6 @@ copied in slices, between which other events are handled, and encoded in a threa
 decoded in a thread before the log installs it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from pcsx.daemon.effects import Effect, EncodeSnapshot, ReadState
@@ -16,8 +14,8 @@ from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.ledger import Ledger
 from pcsx.values import Now
 
-EncodedCallback = Callable[[bytes, Now], list[Effect]]
-DecodedCallback = Callable[[bool, Now], list[Effect]]
+type EncodedCallback = Callable[[bytes, Now], list[Effect]]
+type DecodedCallback = Callable[[bool, Now], list[Effect]]
 """Called with whether decoding succeeded. If so, `LedgerCodec.restored` returns the ledger."""
 
 

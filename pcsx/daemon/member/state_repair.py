@@ -9,8 +9,6 @@ This component also publishes the attribute `LOG`, which says why a node is not 
 the log: divergence, a failed disk, or a lost log (the Raft role `amnesiac`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

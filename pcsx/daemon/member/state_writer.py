@@ -7,8 +7,6 @@ A member is `present` once its status for the current view has arrived; decision
 Until then, `stayed` keeps a member of the previous view online in the status output.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 
 from pcsx.daemon.state import messages
@@ -26,7 +24,7 @@ from pcsx.ring.config import Address, RingConfig
 from pcsx.ring.transport.frames import Boot, ReachReason
 from pcsx.values import Now
 
-Answer = messages.Declined | messages.HistoryDeleted | messages.Acknowledged
+type Answer = messages.Declined | messages.HistoryDeleted | messages.Acknowledged
 """A node's reply to an order that ran no operation."""
 
 

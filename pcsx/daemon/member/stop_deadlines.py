@@ -4,8 +4,6 @@ The deadlines come from tickets and from `no-quorum-policy`. Each node enforces 
 (`executor/own_stops.py`), so a remote node keeps to them after it has lost all contact.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from functools import cache, partial
 from typing import Final

@@ -4,8 +4,6 @@ Each member times a lease on its monotonic clock, so that a jump of the wall clo
 ticket. `cib/state/uncommitted_tickets.py` has the rules for the changes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Final
 

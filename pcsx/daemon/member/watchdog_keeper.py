@@ -5,8 +5,6 @@ The decisions are made in `daemon/fencing`, by `WatchdogPolicy`, `WatchdogPromis
 also copies the members' promises into the log.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

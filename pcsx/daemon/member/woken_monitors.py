@@ -4,8 +4,6 @@ The instances of a replicated service take turns: one returns, the primary admit
 that it is ready. With recurring monitors alone, each turn would wait for up to a whole interval.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

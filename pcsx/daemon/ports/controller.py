@@ -4,8 +4,6 @@ The controller plans and executes transitions. A fencing *case* is one numbered 
 and a *fact* is an entry for the replicated log.
 """
 
-from __future__ import annotations
-
 from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import PlanTransition, WriteDecision
 from pcsx.daemon.events import Planned
@@ -148,7 +146,7 @@ class ControllerIdle:
     """Nothing is left to do."""
 
 
-ControllerEffect = (
+type ControllerEffect = (
     MulticastOrder
     | CommitFact
     | ReleaseNode

@@ -6,8 +6,6 @@ the request, in the keys that they accept, and in their use of the answer. `Cred
 node's key.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import field, replace
@@ -32,7 +30,7 @@ from pcsx.ring.transport.first_trust import (
 )
 from pcsx.text.json_input import json_object
 
-StreamEvent = StreamOpened | StreamData | StreamClosed
+type StreamEvent = StreamOpened | StreamData | StreamClosed
 
 
 @dataclass(frozen=True, slots=True)

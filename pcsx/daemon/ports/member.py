@@ -5,8 +5,6 @@ Each part owns its state and makes its own decisions. To act, it passes a value 
 executor, the controller or other parts.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Final
 
@@ -25,7 +23,7 @@ ReplyCallback = Callable[[Mapping[str, object] | PcsxError, bool], list[Effect]]
 """Answers a request with an object or an error. The second argument is true for the last reply."""
 
 
-ProposalCallback = Callable[[port.Proposed, Now], list[Effect]]
+type ProposalCallback = Callable[[port.Proposed, Now], list[Effect]]
 """Called with the result of a proposal. Its index is 0 if the proposal was refused."""
 
 

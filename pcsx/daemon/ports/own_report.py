@@ -1,7 +1,5 @@
 """Publishes this node's own private attributes to all members."""
 
-from __future__ import annotations
-
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.executor.local_node import LocalNode
 from pcsx.daemon.ports.member import MemberPort

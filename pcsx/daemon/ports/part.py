@@ -4,8 +4,6 @@ A part can have a timer, handle messages from other members, and subscribe to *n
 facts, and the local notifications defined here.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any
 
@@ -13,9 +11,9 @@ from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import Effect
 from pcsx.values import Now
 
-MessageHandler = Callable[[int, Any, Now], list[Effect]]
+type MessageHandler = Callable[[int, Any, Now], list[Effect]]
 """Handles a message from a node, given the sender's id, the message and the time."""
-NewsHandler = Callable[[Any, Now], list[Effect]]
+type NewsHandler = Callable[[Any, Now], list[Effect]]
 """Handles a committed log entry, or one of the notifications below."""
 
 

@@ -8,8 +8,6 @@ change at a time, so edits are queued. An outdated one stays first in the queue,
 again when `Member` calls `next_edit` after a configuration is committed or the leader changes.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from functools import partial
@@ -25,7 +23,7 @@ from pcsx.ring.config import RingConfig
 from pcsx.ring.ring import Ring
 from pcsx.values import Now
 
-Edit = Callable[[RingConfig], RingConfig]
+type Edit = Callable[[RingConfig], RingConfig]
 
 
 class Proposals:

@@ -1,7 +1,5 @@
 """What a node, a remote node or a witness tells the leader during a change of the cipher suite."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

@@ -4,8 +4,6 @@ Only one that has just come here counts. If an address stops answering where it 
 cause may be anywhere, and a move would interrupt the clients that still reach it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Final
 

@@ -4,8 +4,6 @@ A round of readiness checks searches too, but too rarely. Until the data is know
 start the application without it. This search only begins a round, which publishes the result.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from typing import Final
 

@@ -13,8 +13,6 @@ is therefore kept aside until the node has *caught up* (it is online and has quo
 its `basis` matches, and is not overwritten before then.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Reads what `readiness.fence_readiness` needs to know about the fencing of one node."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 
 from pcsx.cib.nodes.fence_reach import covering

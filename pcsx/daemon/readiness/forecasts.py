@@ -5,8 +5,6 @@ a node attribute and is an input of failover readiness. Its *basis* is a checksu
 it was computed for.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from typing import Final
 

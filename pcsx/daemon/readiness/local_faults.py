@@ -4,8 +4,6 @@ They cause no outage yet, but reduce redundancy. The report is a node attribute,
 and failover readiness read. `OwnFaults` explains the kinds of faults, such as `narrow`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final, Literal, NamedTuple
 

@@ -5,8 +5,6 @@ failure only warns (`checker/main.py`). The log lists the unproven checks rather
 ones, so that a check from an earlier release keeps protecting its service.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from pcsx.cib.document import Cib, by_sections

@@ -8,8 +8,6 @@ answering reports its health as critical. It gives up one that has never answere
 (`blocked_arrivals.py`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import field
 from typing import Final

@@ -3,8 +3,6 @@
 The reader's address follows that attribute, and so does `/replica/ID` for load balancers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

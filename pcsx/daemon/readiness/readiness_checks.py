@@ -9,8 +9,6 @@ report, `faults` has the failed checks by resource, and `fault` says why the rou
 *Remarks* are the findings derived from all nodes' reports; only some of them are problems.
 """
 
-from __future__ import annotations
-
 import hmac
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace

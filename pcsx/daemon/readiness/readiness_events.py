@@ -1,7 +1,5 @@
 """Records in the event history when failover readiness is lost, gets worse, or is restored."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
@@ -21,7 +19,7 @@ CHECK_MS: Final = 5000
 _TASKS: Final = {"lost": EventTask.READINESS_LOST, "whole": EventTask.READINESS_RESTORED}
 """The event for each state of failover readiness. `whole` means ready."""
 
-_Fault = tuple[str, ...]
+type _Fault = tuple[str, ...]
 
 
 class _Verdict(NamedTuple):

@@ -3,8 +3,6 @@
 They come from the log and from the members' reports, so all members compute the same result.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from pcsx.cib.document import Cib, by_sections

@@ -6,8 +6,6 @@ service itself shows that it serves in its role, a failed monitor is only a warn
 then usually one that all instances share, such as a changed password, and recovery would stop them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import field, replace
 from functools import partial

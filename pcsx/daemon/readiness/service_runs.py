@@ -4,8 +4,6 @@ There are three kinds of evidence: a resource has started here, its health check
 another node has connected to it. `readiness/trials.py` judges them.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.cib.document import Cib

@@ -4,8 +4,6 @@ The scheduler can then retry it at once, and need not wait for its pause
 (`pe/recovery/start_retries.py`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Final
 

@@ -12,8 +12,6 @@ Nothing is ever reported as stopped because of this, so no second copy can start
 node without quorum has to make do not wait.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

@@ -5,8 +5,6 @@ becomes read-only. Such a resource is reported as failed, so that it is mounted 
 such as a full file system, would follow it to another node, and only appear in its health.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
 from functools import partial

@@ -4,8 +4,6 @@ A message that the other end cannot read would close that connection, and the no
 So such a request or answer is refused before it is sent.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping
 from typing import Final

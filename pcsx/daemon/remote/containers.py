@@ -13,8 +13,6 @@ the tools, looks up the container's init process, waits for any control port, an
 as online. When that process exits, the container and the connection both fail.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import field, replace
 from functools import partial

@@ -1,7 +1,5 @@
 """A remote node's credentials in a cluster and its boot counter, as stored on disk."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

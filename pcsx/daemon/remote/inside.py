@@ -4,8 +4,6 @@ The image needs neither pcsx nor Python, only a shell and the agent. Parameter v
 the environment, so that no secret appears in a command line.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The effects that connections to remote nodes and containers return, and their callback types."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from typing import Any
 
@@ -36,9 +34,9 @@ class ConnectionFailed:
 
 
 ConnectionEffect = Effect | ConnectionEnded | Report | ConnectionFailed
-ConnectionEventHandler = Callable[[Any, Now], list[ConnectionEffect]]
-Numbers = Callable[[ConnectionEventHandler], Iterator[int]]
+type ConnectionEventHandler = Callable[[Any, Now], list[ConnectionEffect]]
+type Numbers = Callable[[ConnectionEventHandler], Iterator[int]]
 """Yields stream and child ids, whose events are passed to the given callback."""
 
-DeadlineSource = Callable[[int, Now], list[StopDeadline]]
+type DeadlineSource = Callable[[int, Now], list[StopDeadline]]
 """Returns by when the resources on the remote node with this id must stop."""

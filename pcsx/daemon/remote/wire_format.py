@@ -18,8 +18,6 @@ Four need no `attend`: `deadlines` (the stops that a partition without quorum as
 resources that failed to stop) and `cipher` (`ports/suite_report.py`).
 """
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Mapping
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Requests about agents: metadata, single calls, and test alerts."""
 
-from __future__ import annotations
-
 import os
 from dataclasses import replace
 from typing import Final

@@ -1,7 +1,5 @@
 """Requests that a privileged client sends with the rights of another user (`CIB_user`)."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

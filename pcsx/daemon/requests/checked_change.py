@@ -3,8 +3,6 @@
 A user's XPath can be arbitrarily slow, so a check that needs one runs in a child process.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Final

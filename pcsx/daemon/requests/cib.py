@@ -1,10 +1,7 @@
 """Requests that read the cluster's state, its configuration and its changes, or wait for them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
-from typing import TypeVar
 
 from pcsx.cib.changes.past_secrets import PastSecrets
 from pcsx.cib.document import Cib
@@ -32,8 +29,6 @@ from pcsx.protocol import (
 from pcsx.readiness.redaction import without_details
 from pcsx.replies import ChangesReply
 from pcsx.values import Now
-
-_Value = TypeVar("_Value")
 
 SETTLE_MS = 150
 """Time in ms for a client's own changes to reach the DC before its wait can end."""
@@ -118,7 +113,7 @@ def _withhold_details(state: DaemonFacts, readable_ids: set[str]) -> None:
         node["health_fields"] = _select(node["health_fields"], readable_ids)
 
 
-def _select(by_resource: Mapping[str, _Value], ids: set[str]) -> dict[str, _Value]:
+def _select[ValueT](by_resource: Mapping[str, ValueT], ids: set[str]) -> dict[str, ValueT]:
     return {id: value for id, value in by_resource.items() if id in ids}
 
 

@@ -6,8 +6,6 @@ longer accepted). `keys/suite_changer.py` drives it on the leader. Requesting th
 PREPARE cancels the change.
 """
 
-from __future__ import annotations
-
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.member.member import Member
 from pcsx.daemon.requests.context import RequestContext

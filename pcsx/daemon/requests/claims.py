@@ -1,7 +1,5 @@
 """The request with which an administrator releases a claim of the ownership record."""
 
-from __future__ import annotations
-
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.member.member import Member
 from pcsx.daemon.ports.controller import ReplanNeeded

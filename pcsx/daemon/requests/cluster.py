@@ -4,8 +4,6 @@ A member reaches other members through the *ring*, the cluster's messaging layer
 stopped are not in the ring, but their daemons still run, and are contacted over TCP.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Mapping
 from dataclasses import asdict

@@ -1,7 +1,5 @@
 """The request to commit a change of the configuration."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from pcsx.cib.changes.replica import Change, ChangeCommitted, Proposal

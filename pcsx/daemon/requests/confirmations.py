@@ -4,8 +4,6 @@ A user confirms an *unconfirmed* change before its deadline. A *temporary* chang
 running command, which renews its lease. The ledger calls both kinds `trials`.
 """
 
-from __future__ import annotations
-
 from functools import partial
 
 from pcsx.cib.security.subject import Subject

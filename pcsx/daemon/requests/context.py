@@ -7,11 +7,9 @@ A handler returns effects, and may reply later from a callback. If it raises a `
 the reply. `in_child` catches errors too, but other callbacks that run later must use `fail`.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Mapping
-from typing import Any, TypeVar
+from typing import Any
 
 from pcsx.cib.document import Cib
 from pcsx.cib.security.access import readable, uses_xpath
@@ -34,8 +32,7 @@ from pcsx.errors import Failed, NoCluster, PcsxError
 from pcsx.protocol import Request
 from pcsx.values import Now
 
-Handler = Callable[["RequestContext", Any, Now], "list[Effect]"]
-_T = TypeVar("_T")
+type Handler = Callable[["RequestContext", Any, Now], "list[Effect]"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -179,8 +176,8 @@ class RequestContext:
         self.answer = member.forwards.to_leader.retrying(leader_request)
         return serve(member)
 
-    def in_child(
-        self, work: Callable[[], _T], callback: Callable[[_T, Now], list[Effect]]
+    def in_child[T](
+        self, work: Callable[[], T], callback: Callable[[T, Now], list[Effect]]
     ) -> list[Effect]:
         """Run the possibly slow *work* in a child process, and pass its result to *callback*."""
         member = self.member
@@ -202,8 +199,8 @@ class RequestContext:
         """Return whether the subject's roles use XPath, which only a child process may evaluate."""
         return uses_xpath(self.member.ledger.replica.cib, self.subject)
 
-    def with_rights(
-        self, work: Callable[[], _T], callback: Callable[[_T, Now], list[Effect]], now: Now
+    def with_rights[T](
+        self, work: Callable[[], T], callback: Callable[[T, Now], list[Effect]], now: Now
     ) -> list[Effect]:
         """Run *work*, which evaluates the subject's roles, and pass its result to *callback*.
 

@@ -1,7 +1,5 @@
 """The request to search for duplicate service instances, as `pcsx cluster check` sends it."""
 
-from __future__ import annotations
-
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.requests.context import RequestContext
 from pcsx.protocol import SearchCopies

@@ -10,8 +10,6 @@ child process if the subject's roles use XPath, which can be slow. The right `OP
 everybody may ask, or that the handler checks for itself. `safeguards.py` has the exceptions.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import replace

@@ -3,8 +3,6 @@
 Otherwise a configuration that triggers a scheduler bug would stop all failovers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from pcsx.cib.document import Cib

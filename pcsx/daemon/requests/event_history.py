@@ -1,7 +1,5 @@
 """Requests about the event history: read it, and record commands that change no configuration."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from itertools import islice
 from typing import Any, Final

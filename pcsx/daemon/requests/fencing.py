@@ -9,8 +9,6 @@ A case's number is the log index of its `FenceIntent`, and it is closed once it 
 `solo`) fences without quorum, so its attempts may be *unrecorded*: known only to that node.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections import deque
 from functools import partial

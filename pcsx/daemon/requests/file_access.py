@@ -1,7 +1,5 @@
 """The request with which a client gains access to the nodes' file services."""
 
-from __future__ import annotations
-
 import re
 
 from pcsx.common.file_access import CHALLENGE_BYTES, derive_agent_key, derive_session_key

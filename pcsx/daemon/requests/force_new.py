@@ -5,8 +5,6 @@ The log gets a new *lineage* (its id), so that a node which returns with the old
 until it runs `pcsx cluster rejoin`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from pcsx.daemon.effects import Effect

@@ -1,7 +1,5 @@
 """Refuse a cleanup after which a deleted or renamed service could run twice."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 
 from pcsx.catalog.tables import COMMAND_AGENTS, NAMING_AGENTS, SCHEDULED_AGENTS

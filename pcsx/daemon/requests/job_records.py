@@ -1,7 +1,5 @@
 """The requests that read and replace the record of a scheduled job."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.cib.state.history_names import history_ids

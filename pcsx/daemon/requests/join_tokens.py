@@ -3,8 +3,6 @@
 A token is revoked by recording it again as expired, which nodes of every release understand.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 

@@ -4,8 +4,6 @@ A resource whose failures had nodes fenced twice is *kept off* until then; see
 `state/failure_fencings.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 
 from pcsx.daemon.effects import Effect

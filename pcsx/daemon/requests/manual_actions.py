@@ -1,7 +1,5 @@
 """Keeps retries out of the way while an administrator runs a failed resource's agent manually."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.cib.state.start_failures import (

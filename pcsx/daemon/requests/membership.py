@@ -7,8 +7,6 @@ handler calls its edit once to report errors early, but the edit can still fail 
 `context.on_leader(serve, ...)` calls `serve` on the leader, forwarding the request if needed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from pcsx.cib.document import Cib

@@ -3,8 +3,6 @@
 An example is "nothing to change". Such a reply waits for a Raft read barrier.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from pcsx.daemon.effects import Effect

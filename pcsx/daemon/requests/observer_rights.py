@@ -1,7 +1,5 @@
 """Limits the account `pcsx-metrics` to a few read-only requests, with or without ACLs."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx import protocol as ask

@@ -4,8 +4,6 @@
 change is first tried on the newest configuration, so that errors are reported at once.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from dataclasses import replace
 from functools import partial

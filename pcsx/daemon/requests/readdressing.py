@@ -4,8 +4,6 @@ At first the addresses are only used, and passed on to the other nodes. They cha
 cannot create a second quorum. Once the nodes have found each other, a leader commits them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from pcsx.daemon.effects import Effect

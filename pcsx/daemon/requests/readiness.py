@@ -1,7 +1,5 @@
 """The requests to check whether a node could start services, and whether they are still up."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from pcsx.cib.document import Cib

@@ -1,7 +1,5 @@
 """Parses and validates request fields that several handlers share: keys, node names, addresses."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from pcsx.daemon.joining.survey import is_numeric

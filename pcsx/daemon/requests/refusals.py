@@ -1,7 +1,5 @@
 """Journal lines about rejected requests: which user made which request, and why it failed."""
 
-from __future__ import annotations
-
 from pcsx.errors import Conflict, ErrorJson, InternalError, NotAuthorised
 from pcsx.protocol import Commit, Request, Tool
 from pcsx.ring.port import Note, Priority

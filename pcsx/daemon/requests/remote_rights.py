@@ -5,8 +5,6 @@ request about keys, tokens or membership, one that acts on the member's machine,
 as long as a connection to the member's socket.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx import protocol as ask

@@ -6,8 +6,6 @@ credentials.
 `context.on_leader(serve, ...)` calls `serve` on the leader, forwarding the request if needed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 

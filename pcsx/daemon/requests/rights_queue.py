@@ -4,8 +4,6 @@ The requests of one subject (a user, possibly on a remote node) are served in th
 arrival. Each is checked against the state at some moment between its arrival and its execution.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Final

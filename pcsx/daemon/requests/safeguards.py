@@ -3,8 +3,6 @@
 Each rule allows only what a change by that user could cause anyway.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Final

@@ -4,8 +4,6 @@ The services are process groups, locks and a key-value store like Corosync's cma
 come from the *heart*, the process that sends and receives the cluster's packets.
 """
 
-from __future__ import annotations
-
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.requests.context import RequestContext
 from pcsx.protocol import Request, RingStats, StoreGet

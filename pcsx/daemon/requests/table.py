@@ -7,8 +7,6 @@ An `OPEN` request needs no permission up front; if necessary, its handler filter
 returns or changes. `daemon/rights.py` defines the other permissions.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx import protocol as ask

@@ -8,8 +8,6 @@ A revocation, a standby or a renewal that cannot be committed still takes effect
 (`cib/state/uncommitted_tickets.py`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 

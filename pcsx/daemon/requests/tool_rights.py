@@ -8,8 +8,6 @@ In `ToolFacts`, `cib` is the configuration alone, and `document` includes the st
 configuration are not checked here: `tools.py` commits them like those of any client.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import cache

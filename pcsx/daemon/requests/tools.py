@@ -8,8 +8,6 @@ follow-up request (`then`), checked like a client's; and a new `cib`. The tool s
 user may read, so its `cib` is committed as a patch against that view, and the leader checks it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from functools import partial

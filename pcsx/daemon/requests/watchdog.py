@@ -1,7 +1,5 @@
 """Handles the requests with which another node's shell tests this node's watchdog."""
 
-from __future__ import annotations
-
 from pcsx.common.fencing_hardware import ENABLE_COMMAND
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.fencing.watchdog_policy import WatchdogPolicy

@@ -4,8 +4,6 @@ The witness is a tie-breaking voter outside of the cluster, like Corosync's qnet
 is its entry in the cluster's configuration: addresses, public key and a nonce.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from pcsx.cib.resources.virtual_ips import require_no_virtual_ip

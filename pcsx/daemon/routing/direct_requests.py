@@ -5,8 +5,6 @@ would wake all members. Direct packets may be lost, so a request is repeated unt
 The receiver executes it once, and answers repetitions from a cache.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from typing import Final
 

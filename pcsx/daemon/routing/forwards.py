@@ -9,8 +9,6 @@ matches nothing. Only direct requests can be lost within a view, so only they ar
 `Forward.leader` is the member that must serve the request, which need not be the leader.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Mapping
 from dataclasses import replace

@@ -5,8 +5,6 @@ addressee was no longer the leader. If the leader was lost with the request, the
 so only an idempotent request is repeated: a read, or a change that the next leader recognises.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Mapping
 from functools import partial

@@ -11,8 +11,6 @@ back or dropped (`ring/services/group_merge.py`).
 The flag of `answer` marks the last reply to a request; that of `multicast` asks for SAFE delivery.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from typing import Any, Final
 

@@ -5,8 +5,6 @@ that changes only through totally ordered messages. A client is a connection to 
 When it closes, everything that it holds in a service is released.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from typing import Any, ClassVar, Final
 

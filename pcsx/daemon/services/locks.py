@@ -10,8 +10,6 @@ leader grants none until every absent voter is known to be down (`ClusterState.c
 The flag of `answer` marks the last reply to a request; that of `multicast` asks for SAFE delivery.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Any, Final
 

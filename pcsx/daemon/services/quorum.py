@@ -1,7 +1,5 @@
 """Lets clients watch quorum: they get its current state, and then each change once."""
 
-from __future__ import annotations
-
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.rights import OPEN
 from pcsx.daemon.services.interface import (

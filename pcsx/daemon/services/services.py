@@ -5,8 +5,6 @@ their clients in one shared `ServiceState`. A new service is added to `OTHERS`, 
 message of its own.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from typing import Final
 
@@ -124,7 +122,7 @@ class Services:
             group = group_of(data)
             return self.groups.table.nodes(group) if group is not None else None
         # `receive` reports the invalid message, on all nodes
-        except (IndexError, UnicodeDecodeError):
+        except IndexError, UnicodeDecodeError:
             return None
 
     def receive(self, sender: int, data: bytes, sequence: int) -> list[Effect]:

@@ -9,8 +9,6 @@ A *ticket* matches a write with its reply, and a *revision* is a position in thi
 from which a watcher can resume.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from typing import Any
 

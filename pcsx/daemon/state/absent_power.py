@@ -4,8 +4,6 @@ A node whose daemon was stopped for maintenance is not fenced. One member polls 
 instead (`fencing/unattended_nodes.py`), and publishes the result here for the leader.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Final

@@ -15,8 +15,6 @@ A lost node that returns must first rejoin the view, and only then the log. `rin
 decides when it may enter the view, and `ring/log/reconfiguration.py` when it votes again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 

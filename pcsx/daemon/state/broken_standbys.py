@@ -8,8 +8,6 @@ spared, because the cluster can neither tell whether the resource runs there nor
 `controller/failed_resources.py` creates the entry, and the ledger keeps the last one of each node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 
@@ -35,7 +33,7 @@ class StandbyFailed:
     """Whether one of them was found running, so that the machine probably starts it at boot."""
 
 
-StoredFailure = tuple[int, int, Iterable[Iterable[str]], bool, bool]
+type StoredFailure = tuple[int, int, Iterable[Iterable[str]], bool, bool]
 """The fields of a `StandbyFailed`, in their order."""
 
 

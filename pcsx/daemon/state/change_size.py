@@ -4,8 +4,6 @@ A change is one log entry, and a compressed entry must fit into one ring message
 about 10 MiB of XML).
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.daemon.state.compression import packed

@@ -16,8 +16,6 @@ resources, and *over* once nothing that it started can still be running (`boots.
 Node id 0 means none. Remote, guest and bundle nodes have ids too, but are never members.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterable
 from dataclasses import field, replace

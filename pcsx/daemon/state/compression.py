@@ -3,8 +3,6 @@
 XML shrinks to a tenth. Small data stays as it is, because compressing it costs more than it saves.
 """
 
-from __future__ import annotations
-
 import zlib
 from typing import Final
 

@@ -5,8 +5,6 @@ supervisor restarts both, with growing delays. It gives up after `CRASHES_MAX` c
 `WITHIN_S` seconds, because such a crash loop needs an administrator.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from typing import Final, TypedDict

@@ -4,8 +4,6 @@ It is in the log, because it matters most when that node is down. The nodes' rep
 hold (`readiness/local_data.py`), and the scheduler applies it (`pe/assign/data_holds.py`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 
 from pcsx.common.lean import dataclass

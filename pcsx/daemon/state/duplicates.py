@@ -1,7 +1,5 @@
 """Describes the copies of a resource that runs twice, so that the scheduler keeps the right one."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Mapping
 from typing import Final

@@ -11,8 +11,6 @@ all others, so that routine events never push out a failure. When a quota is ful
 are deleted.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from copy import copy
 from dataclasses import replace

@@ -3,8 +3,6 @@
 Each node publishes such *extra copies* in a private attribute, which this module reads.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

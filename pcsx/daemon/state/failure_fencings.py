@@ -6,8 +6,6 @@ forever. The count is therefore kept in the replicated log. After the second fen
 deletes it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from dataclasses import astuple, replace
 from typing import Any, Final

@@ -6,8 +6,6 @@ the scheduler's input as node attributes, which `pe/recovery/fence_limits.py` re
 that are kept out are added likewise.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import replace
 

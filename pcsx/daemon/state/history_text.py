@@ -1,7 +1,5 @@
 """Formats the events of the cluster's history as text for people and as JSON for clients."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from typing import Final
 

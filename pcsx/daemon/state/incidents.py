@@ -5,8 +5,6 @@ follow until its message is composed. The leader commits that message before any
 and then commits each delivery. A new leader can therefore continue where the old one stopped.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 from itertools import dropwhile

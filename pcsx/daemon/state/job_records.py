@@ -1,7 +1,5 @@
 """The part of the ledger that holds the record of each scheduled job (`common/job_runs.py`)."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Container, Iterable
 

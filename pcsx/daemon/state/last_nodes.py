@@ -4,8 +4,6 @@ Operation history is lost with the daemons. Without this record, a program that 
 node could come back on another. It is only a preference (`pe/assign/last_node.py`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from pcsx.cib.document import Cib, by_sections
@@ -13,7 +11,7 @@ from pcsx.cib.state.status import LAST_NODE_OF
 from pcsx.daemon.state.ledger import LastNodesChanged
 from pcsx.daemon.state.node_states import NodeStatusTable
 
-Places = Mapping[str, tuple[int, int]]
+type Places = Mapping[str, tuple[int, int]]
 """A node and its boot, by resource."""
 
 

@@ -3,8 +3,6 @@
 docs/internals/watchdogs.md explains why they are safe.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.common.fencing_hardware import LATEST_RESET

@@ -12,8 +12,6 @@ started can still be running. Facts are stored and sent under their ids in `_COD
 releases must still read them, so an id or a snapshot key must never change its meaning.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 from dataclasses import asdict, astuple, replace

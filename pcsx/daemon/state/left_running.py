@@ -8,8 +8,6 @@ For compatibility it is stored as the state of a ticket with a reserved name, wh
 keep and ignore. Its attributes are `life` (the boot), `runs` (the resources, as JSON) and `since`.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Final

@@ -1,7 +1,5 @@
 """A placeholder for a node that has lost its snapshot of the log but still knows its peers."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from pcsx.cib.changes.replica import Replica

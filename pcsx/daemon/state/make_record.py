@@ -4,8 +4,6 @@ The scheduler later compares the digests to detect a changed resource definition
 whether a reload is enough.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from pcsx.agents.metadata import AgentDescription

@@ -12,8 +12,6 @@ An *order* is one action that the DC sends to a node, and (term, transition, act
 The node answers with `OperationFinished`, `Acknowledged`, `HistoryDeleted` or `Declined`.
 """
 
-from __future__ import annotations
-
 from enum import IntEnum
 from typing import Final
 

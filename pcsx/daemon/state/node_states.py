@@ -17,8 +17,6 @@ A record's `call` orders the operations of one boot. A *shutdown lock* (`lock_s`
 member's clock.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import field, replace
 from typing import Final

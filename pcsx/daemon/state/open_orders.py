@@ -4,8 +4,6 @@ A new DC, or any DC after a membership change, learns here which operations are 
 leaving node learns whether the DC is still busy.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, ValuesView
 from typing import Final
 

@@ -5,8 +5,6 @@ the DC is lost, the transition ends early, and the next one would not contain th
 therefore sends those whose operations have succeeded.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import Final
 

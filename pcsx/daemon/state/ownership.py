@@ -8,8 +8,6 @@ evidence. `controller/interlock.py` holds back the actions that contradict a cla
 This module knows nothing of the scheduler.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from enum import Enum, auto
 from typing import Final
@@ -27,9 +25,9 @@ from pcsx.agents.types import OperationStatus
 from pcsx.common.lean import dataclass
 from pcsx.daemon.state.records import STARTS, OpRecord
 
-Role = tuple[str, bool]
+type Role = tuple[str, bool]
 """What only one node may have: a resource, and whether it is that resource's promoted role."""
-ClaimKey = tuple[str, bool, int]
+type ClaimKey = tuple[str, bool, int]
 """What identifies a claim: its resource, whether it is for the promoted role, and its holder."""
 
 _FOUND_PROMOTED: Final = (RUNNING_PROMOTED, FAILED_PROMOTED)

@@ -3,8 +3,6 @@
 All members compute the same verdicts. `readiness/reachability.py` has the rules.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping
 from functools import lru_cache

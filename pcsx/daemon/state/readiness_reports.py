@@ -6,12 +6,10 @@ recognised. A resource agent can set private attributes too, so an invalid value
 as missing.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Mapping
 from functools import lru_cache
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from pcsx.cib.document import Cib, by_sections
 from pcsx.cib.state.transient import PRIVATE
@@ -39,28 +37,26 @@ DIVERGED: Final = f"{REPORT_PREFIX}diverged"
 WAITS: Final = f"{REPORT_PREFIX}waits"
 """What the DC is waiting for, as a list of `status.model.DcWait`."""
 
-_T = TypeVar("_T")
-
 
 def encoded(report: Mapping[str, object]) -> str:
     """Return *report* as the value of an attribute."""
     return json.dumps(report, sort_keys=True, separators=(",", ":"))
 
 
-class _Reader(Generic[_T]):
+class _Reader[T]:
     """Reads the reports in the attribute *name*. They are cached, so do not modify them."""
 
-    def __init__(self, name: str, decode: Callable[[object], _T | None]) -> None:
+    def __init__(self, name: str, decode: Callable[[object], T | None]) -> None:
         self._name = name
         self._decode = decode
         self.parse = lru_cache(maxsize=64)(self._parse)
 
-    def __call__(self, cluster_state: ClusterState, node: int) -> _T | None:
+    def __call__(self, cluster_state: ClusterState, node: int) -> T | None:
         """Return the report of *node*, or None if it is missing or invalid."""
         node_state = cluster_state.node_table.nodes.get(node)
         return None if node_state is None else self.parse(node_state.attributes.get(self._name, ""))
 
-    def _parse(self, text: str) -> _T | None:
+    def _parse(self, text: str) -> T | None:
         try:
             return self._decode(json_object(text))
         except ValueError:

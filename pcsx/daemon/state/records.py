@@ -3,8 +3,6 @@
 Their fields correspond to those of the CIB's operation history.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

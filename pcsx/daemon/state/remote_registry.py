@@ -3,8 +3,6 @@
 Remote nodes run resources without being cluster members, as with Pacemaker Remote.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import field, replace
 from typing import Any, Final, NamedTuple

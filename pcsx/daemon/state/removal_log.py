@@ -4,8 +4,6 @@ Every member derives them from the committed changes. A new DC therefore stops r
 the same order as the last one would have, whatever became of the command that removed them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import Final, NamedTuple
 

@@ -6,8 +6,6 @@ connection resource. Without it, the scheduler would probe the machine inside it
 same time as the services in it, and ask a fence device to fence the node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container
 from dataclasses import replace
 

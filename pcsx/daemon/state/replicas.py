@@ -1,7 +1,5 @@
 """Collects what the instances of replicated services report (`ReplicaState`) from all nodes."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import replace
@@ -13,7 +11,7 @@ from pcsx.common.health import ReplicaState
 from pcsx.daemon.state.node_states import PENDING, NodeHistory, NodeStatusTable
 from pcsx.status.agent_health import is_for_line, stored_fields_in
 
-SteadyRole = Literal["Promoted", "Unpromoted"]
+type SteadyRole = Literal["Promoted", "Unpromoted"]
 
 
 def steady_role(history: NodeHistory, id: str) -> SteadyRole | None:

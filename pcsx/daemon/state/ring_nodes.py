@@ -3,8 +3,6 @@
 The ring's list is authoritative.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from pcsx.cib.document import Cib

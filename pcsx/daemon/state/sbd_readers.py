@@ -5,8 +5,6 @@ target runs a *reader*, the process that polls the disks and resets its machine 
 reader reports its disks and its wait time in a node attribute.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.cib.state.sbd_report import report_in

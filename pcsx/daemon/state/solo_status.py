@@ -3,8 +3,6 @@
 The node has no quorum, so this cannot be recorded in the replicated log.
 """
 
-from __future__ import annotations
-
 from pcsx.common.lean import dataclass
 from pcsx.common.status_model import SoloState
 from pcsx.daemon.state.ledger import Fencing

@@ -1,7 +1,5 @@
 """Reads the newest CIB from a node's disk, so that its ACLs apply while the node is stopped."""
 
-from __future__ import annotations
-
 from pcsx.cib.changes.replica import Change
 from pcsx.cib.document import Cib
 from pcsx.daemon.state.ledger import CibChange, Ledger, decode
@@ -17,6 +15,6 @@ def stored_cib(recovered: Recovered) -> Cib | None:
         for entry in recovered.entries:
             if entry.kind is EntryKind.APP and isinstance(fact := decode(entry.payload), CibChange):
                 replica.apply(Change.from_bytes(fact.change))
-    except (PcsxError, Malformed, ValueError, KeyError, TypeError):
+    except PcsxError, Malformed, ValueError, KeyError, TypeError:
         return None
     return replica.cib

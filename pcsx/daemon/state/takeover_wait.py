@@ -6,8 +6,6 @@ configuration changes, so `Takeover` assumes the worst configuration that it may
 `controller/unfenced_takeover.py` decides when the wait begins, and commits its end.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

@@ -7,8 +7,6 @@ The *temporary* changes of a running command have a lease instead, which the com
 are not replicated: a new leader starts them afresh.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

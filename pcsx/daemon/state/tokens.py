@@ -5,8 +5,6 @@ token it holds the derived key with which both ends authenticate, masked so that
 node can read it (release 0.2 stored it unmasked).
 """
 
-from __future__ import annotations
-
 import hmac
 from typing import Any, Final
 

@@ -4,8 +4,6 @@ They travel in a private attribute, because the history does not show them all: 
 notifications are never recorded as pending.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable
 from typing import Final
@@ -15,7 +13,7 @@ from pcsx.daemon.state.records import ActionOrder
 UNDER_WAY: Final = "#private:under-way"
 """The attribute's name. It belongs to one status, so it is not stored with the others."""
 
-Running = tuple[ActionOrder, int]
+type Running = tuple[ActionOrder, int]
 """The order of a running operation, and for how long it has run, in ms."""
 
 
@@ -32,7 +30,7 @@ def decoded(text: str) -> list[Running] | None:
     """Return the operations in the attribute's value *text*; None if it is empty or invalid."""
     try:
         rows = json.loads(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
     if not isinstance(rows, list):
         return None

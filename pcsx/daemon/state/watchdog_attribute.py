@@ -7,8 +7,6 @@ maintenance mode the value is `paused`.
 The log records each promise and its withdrawal, so that they outlast a power cut of all nodes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

@@ -5,8 +5,6 @@ request in the replicated log, and a *boot* is one run of a node's daemon. `solo
 survivor of a two-node cluster, which fences its partner without quorum.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress

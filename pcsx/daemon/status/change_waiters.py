@@ -4,8 +4,6 @@ While a client waits, the state is compared with the last one within 100 ms of a
 and otherwise once a second. Unchanged histories are the same objects, so a comparison is cheap.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.cib.nodes.fencing import Devices

@@ -9,8 +9,6 @@ A probe of the search is not recorded in the operation history, so the node ackn
 `Declined` (`is_unrecorded_probe`). Any other `Declined` means that the probe did not run.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import field, replace

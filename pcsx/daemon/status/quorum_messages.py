@@ -8,8 +8,6 @@ means that `wait_for_all` is still waiting. `admitted` says whether both nodes o
 have accepted this boot, so that it may fence its partner without quorum.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Publishes what the DC's controller is waiting for, so that every node's status shows it."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Mapping
 from typing import Final

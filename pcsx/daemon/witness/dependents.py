@@ -5,8 +5,6 @@ connection does not show that a node is running: after a power cut, it stays ope
 running node pings the witness, so only the connections that carry data count.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from typing import Final
 

@@ -9,8 +9,6 @@ A connection begins with the request `attend`. The witness is reachable once it 
 which it does only if its *nonce* (the id of this cluster's registration) and lineage match ours.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Final
 
@@ -57,7 +55,7 @@ class EnrolmentRefused:
     error: Failed
 
 
-LineEffect = Effect | WitnessMessage | WitnessReachability
+type LineEffect = Effect | WitnessMessage | WitnessReachability
 
 
 class WitnessLine:
@@ -264,7 +262,7 @@ class Enrolment:
         try:
             key = hex_bytes(answer["key"])
             nonce = natural(answer["nonce"])
-        except (KeyError, ValueError):
+        except KeyError, ValueError:
             return self._fail("its response is incomplete")
         if key != self._dialogue.peer_key:
             return self._fail(

@@ -13,8 +13,6 @@ cluster, and `cipher` asks for the cipher suites. `attend` opens a session, whic
 `config` (a committed configuration), `ping` and the binary Raft messages.
 """
 
-from __future__ import annotations
-
 import json
 from collections import deque
 from collections.abc import Callable, Mapping
@@ -70,8 +68,8 @@ class VoterStateWritten:
     failure: str = ""
 
 
-WitnessEvent = StreamOpened | StreamData | StreamClosed | VoterStateWritten
-WitnessEffect = SendStream | TrustStream | CloseStream | WriteVoterState | UseToken | Note
+type WitnessEvent = StreamOpened | StreamData | StreamClosed | VoterStateWritten
+type WitnessEffect = SendStream | TrustStream | CloseStream | WriteVoterState | UseToken | Note
 
 
 @dataclass(slots=True)
@@ -248,7 +246,7 @@ class WitnessServer:
                     return self._configure(client, message, now_ms)
                 case "ping" if client.node:
                     return list(self._send(stream, {"pong": True}))
-        except (ValueError, KeyError, TypeError, AttributeError, StopIteration):
+        except ValueError, KeyError, TypeError, AttributeError, StopIteration:
             pass
 
         return [*self._send(stream, error_answer(PeerError.UNKNOWN_QUESTION)), *self._close(stream)]

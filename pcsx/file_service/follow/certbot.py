@@ -3,8 +3,6 @@
 A server names only two of a certificate's four links, and certbot refuses a set that is incomplete.
 """
 
-from __future__ import annotations
-
 import glob
 import re
 from typing import Final

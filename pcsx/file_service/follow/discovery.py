@@ -1,7 +1,5 @@
 """Find the files that follow a resource: its sources, and whatever those name or link to."""
 
-from __future__ import annotations
-
 import glob
 import os
 from collections import deque
@@ -27,7 +25,7 @@ BYTES_MAX: Final = 16 << 20
 UNNAMED_BYTES_MAX: Final = 1 << 20
 """A larger file counts as data, unless it is a source itself."""
 
-Stamp = tuple[int, ...]
+type Stamp = tuple[int, ...]
 """A value that changes whenever a file does. Its first number is the time of that, in ns."""
 
 

@@ -3,8 +3,6 @@
 Only that thread changes a `ResourceWatch`. The others leave their input under the lock.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable, Mapping, Sequence
@@ -44,7 +42,7 @@ FORGET_S: Final = 60.0
 """How long a resource must be gone. After a reboot, the log is replayed from an older state."""
 
 _Snapshots = dict[str, FilesSnapshot]
-_News = dict[str, tuple[FollowRemarks | None, list[str]]]
+type _News = dict[str, tuple[FollowRemarks | None, list[str]]]
 
 
 @dataclass

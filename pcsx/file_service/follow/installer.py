@@ -1,7 +1,5 @@
 """Install a resource's staged files, and put earlier ones back if it fails with them."""
 
-from __future__ import annotations
-
 import os
 import time
 from typing import Final

@@ -1,7 +1,5 @@
 """A resource's durable `FollowState` on this node, and the reading of its files into the store."""
 
-from __future__ import annotations
-
 import json
 import os
 import time

@@ -1,7 +1,5 @@
 """What a node stores about the files of a resource, and what it tells the others."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple, TypedDict
 

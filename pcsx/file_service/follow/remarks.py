@@ -1,7 +1,5 @@
 """Word what keeps a resource's files from following it. This module is pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import UTC, datetime
 

@@ -5,8 +5,6 @@ what other revisions it was derived from. A node stages a revision only if that 
 node's own file. So neither a file that has always differed nor a concurrent change is ever lost.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """Watch the files of one resource on this node, and keep its state up to date."""
 
-from __future__ import annotations
-
 import json
 import os
 import time

@@ -4,8 +4,6 @@ An action's key is `RESOURCE_TASK_INTERVAL`, as in Pacemaker. A link says that o
 before another.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from pcsx.pe.flags import OPTIONAL, PSEUDO, RUNNABLE

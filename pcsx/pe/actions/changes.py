@@ -4,8 +4,6 @@ Each operation is recorded with a digest of its parameters. If that differs from
 current configuration, the resource is restarted or reloaded, or the monitor is replaced.
 """
 
-from __future__ import annotations
-
 from enum import Enum
 from typing import Final
 

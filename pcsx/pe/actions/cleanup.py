@@ -1,7 +1,5 @@
 """Cleanup actions: reset fail counts and delete operation histories."""
 
-from __future__ import annotations
-
 from pcsx.pe.actions.base import new_link
 from pcsx.pe.actions.fencing import fence_action
 from pcsx.pe.actions.make import ensure_action

@@ -4,8 +4,6 @@ Besides the actions of its members, each of them gets pseudo actions that mark w
 (`start`, `stop`, ...) and when all members have finished it (`running`, `stopped`, ...).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from pcsx.pe.actions.make import ensure_action

@@ -1,7 +1,5 @@
 """The state of the connection to a remote node, and the cluster node that runs its actions."""
 
-from __future__ import annotations
-
 from enum import Enum
 from typing import Final
 

@@ -4,8 +4,6 @@ A request marks the node as unclean and creates an optional fencing action, whic
 reason given. `fencing_orders.py` makes the action required once all of the state is known.
 """
 
-from __future__ import annotations
-
 from pcsx.cib.properties.cluster_options import QuorumPolicy
 from pcsx.pe.actions.base import new_action
 from pcsx.pe.flags import OPTIONAL

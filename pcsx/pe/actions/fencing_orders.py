@@ -4,8 +4,6 @@ Fencing a node implies the stop of its resources. Actions that are unsafe while 
 be running wait for the fencing.
 """
 
-from __future__ import annotations
-
 from pcsx.pe.actions.base import actions_on_node, key_of, new_action, new_link, newest_action
 from pcsx.pe.actions.fencing import can_fence, fence_action
 from pcsx.pe.actions.notify import notify_of_fencing

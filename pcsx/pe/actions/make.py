@@ -3,8 +3,6 @@
 The same arguments always return the same action. Each call reevaluates whether it can run.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.cib.properties.cluster_options import QuorumPolicy

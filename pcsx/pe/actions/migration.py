@@ -4,8 +4,6 @@ The stop and start of the move remain, the start as a pseudo action. `migrate_to
 are created as optional. The links between these four actions decide whether the resource migrates.
 """
 
-from __future__ import annotations
-
 from pcsx.pe.actions.base import newest_action
 from pcsx.pe.actions.make import ensure_action
 from pcsx.pe.constraints.stored import order

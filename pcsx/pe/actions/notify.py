@@ -5,8 +5,6 @@ pseudo actions around each task. After all orders have been applied, `complete_n
 creates the notifications of the instances and their variables.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

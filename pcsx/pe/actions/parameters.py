@@ -1,7 +1,5 @@
 """Non-secret parameters of agents, and the digests of fence devices."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.pe.digests import compared_parameters, digest_of

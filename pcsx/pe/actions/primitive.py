@@ -4,8 +4,6 @@ Each active resource also gets the optional actions of a restart in place. Actio
 resources may make them required.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

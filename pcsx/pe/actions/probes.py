@@ -1,7 +1,5 @@
 """Probes: a one-time monitor of each resource on each node, to find it before anything starts."""
 
-from __future__ import annotations
-
 from pcsx.cib.nodes.remote import containers_of
 from pcsx.pe.actions import fencing
 from pcsx.pe.actions.base import actions_on_node, key_of

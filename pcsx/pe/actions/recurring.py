@@ -5,8 +5,6 @@ module creates an action for each configured operation, which is required unless
 already running and continues. It also cancels operations that no longer match.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import Final
 

@@ -4,8 +4,6 @@ The cluster reaches such a node only through its connection. In general, actions
 therefore come after the connection starts and before it stops.
 """
 
-from __future__ import annotations
-
 from pcsx.pe.actions import fencing
 from pcsx.pe.actions.connection import ConnectionState, connection_state
 from pcsx.pe.constraints.stored import order_after_action, order_before_action

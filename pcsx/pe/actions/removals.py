@@ -12,8 +12,6 @@ A later transition does what had to wait. If a change only drops an order, for e
 resource out of its group, that order still holds for the stops that the change causes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from typing import Final
 
@@ -33,7 +31,7 @@ REMOVAL_STUCK: Final = (
 )
 """The reason in `Transition.blocked` for a resource that waits until an administrator acts."""
 
-Waiting = dict[Primitive, str]
+type Waiting = dict[Primitive, str]
 """The instances that must not be probed or started yet, each with the id that it waits for."""
 
 

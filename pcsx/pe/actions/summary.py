@@ -1,7 +1,5 @@
 """The flags of the actions of groups, clones and bundles, derived from their members' actions."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.pe.actions.base import newest_action

@@ -4,8 +4,6 @@ A node is unfenced if it never was, or if the definition of an unfencing device 
 detect that, each node stores digests of the devices in its attributes.
 """
 
-from __future__ import annotations
-
 from pcsx.pe.actions.base import new_link
 from pcsx.pe.actions.fencing import fence_action
 from pcsx.pe.actions.parameters import device_digests

@@ -1,7 +1,5 @@
 """Placement of a bundle: first its containers, then the service in them, then its roles."""
 
-from __future__ import annotations
-
 from pcsx.pe.assign.colocated import link
 from pcsx.pe.assign.dispatch import assign, assigns
 from pcsx.pe.assign.initial_scores import too_many_failures

@@ -4,8 +4,6 @@ When a dependency is down, a health check fails on one node after another. Ordin
 stop a service that still does part of its work, and keep it stopped after the dependency is back.
 """
 
-from __future__ import annotations
-
 from pcsx.pe.assign.partners import needs_of
 from pcsx.pe.explain.notes import note
 from pcsx.pe.health.checks import has_failed_checks_too_often

@@ -1,7 +1,5 @@
 """Placement of a clone: scores of the clone, then nodes of its instances, then roles."""
 
-from __future__ import annotations
-
 from pcsx.pe.assign.colocated import this_with, with_this
 from pcsx.pe.assign.dispatch import assign, assigns
 from pcsx.pe.assign.failing_nodes import promote_failing_last

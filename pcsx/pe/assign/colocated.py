@@ -9,8 +9,6 @@ containers those of their bundle. The lists are sorted by the other resource's p
 id. Of two constraints with the same other resource, the one configured later comes first.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Callable, Iterable
 
@@ -26,7 +24,7 @@ from pcsx.pe.model import (
 )
 from pcsx.values import INFINITY
 
-SortKey = tuple[int, int, bool, str]
+type SortKey = tuple[int, int, bool, str]
 
 
 def sort_key(rsc: Resource) -> SortKey:
@@ -101,7 +99,7 @@ def with_this(rsc: Resource) -> list[Colocation]:
     return _merge_sources(_sources_with_this(rsc), _insert_with_this)
 
 
-_Sources = tuple[list[list[Colocation]], list[Colocation]]
+type _Sources = tuple[list[list[Colocation]], list[Colocation]]
 """Sorted lists of colocations to merge, and further individual colocations."""
 
 

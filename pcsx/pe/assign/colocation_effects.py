@@ -5,8 +5,6 @@ dependent is a promotable instance that already has a node, the colocation chang
 priority instead, which decides its role.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from enum import Enum, auto
 

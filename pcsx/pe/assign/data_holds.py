@@ -1,7 +1,5 @@
 """Keep an application on the node that has its local data (`daemon/state/data_holds.py`)."""
 
-from __future__ import annotations
-
 from pcsx.cib.resources.required_data import DATA, DISPENSABLE
 from pcsx.cib.state.status import DATA_ON
 from pcsx.pe.explain.notes import note

@@ -4,8 +4,6 @@ The module of each kind registers its function here, so that a group can assign 
 member its group, without a circular import.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

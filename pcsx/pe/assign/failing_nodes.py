@@ -7,8 +7,6 @@ The rating only chooses among the nodes that the constraints have left. It is no
 score could move a running service, lose against a larger score, or rule out the only node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from pcsx.cib.state.status import NO_WATCHDOG, STILL_ARMING, WILL_FAIL

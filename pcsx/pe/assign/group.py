@@ -1,7 +1,5 @@
 """Placement of a group: one member after the other."""
 
-from __future__ import annotations
-
 from pcsx.pe.assign.dispatch import assign, assigns
 from pcsx.pe.model import Node, Resource, ResourceGroup, ResourceKind, WorkingSet
 from pcsx.pe.scores import score_lines

@@ -4,8 +4,6 @@ A guest uses the memory of its current host until it has left, so memory that a 
 available only in the next one. No rule here moves or stops a resource that is running.
 """
 
-from __future__ import annotations
-
 from pcsx.pe.assign.nodes import is_usable
 from pcsx.pe.assign.utilization import bound_to
 from pcsx.pe.explain.notes import note

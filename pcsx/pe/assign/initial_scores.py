@@ -4,8 +4,6 @@ The scores come from shutdown locks, local data, location constraints, stickines
 have reached `migration-threshold`, and `resource-discovery=exclusive`.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.catalog.tables import VOLUME_AGENTS

@@ -4,8 +4,6 @@ Running instances are placed first, the most preferred first, and stay on their 
 The others go to nodes that have room. `Collective.counts` is the number of instances on each node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from pcsx.pe.assign.colocated import has_influence, this_with, with_this

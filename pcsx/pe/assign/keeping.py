@@ -5,8 +5,6 @@ another. If its file system were stopped because the host is in standby, the vir
 be stopped first.
 """
 
-from __future__ import annotations
-
 from pcsx.pe.assign.colocated import this_with, with_this
 from pcsx.pe.assign.partners import present_nodes
 from pcsx.pe.constraints.dependencies import Relation, transitive_dependencies

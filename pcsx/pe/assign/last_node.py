@@ -4,8 +4,6 @@ Its stickiness counts as if it were still there. That is not added to its scores
 spread through colocations, where they could move a running resource or decide a promotion.
 """
 
-from __future__ import annotations
-
 from pcsx.cib.state.status import LAST_NODE_OF
 from pcsx.pe.assign.nodes import is_usable
 from pcsx.pe.explain.notes import note

@@ -6,8 +6,6 @@ attribute: `HOLDS` (it passes), `FAILS` or `unsure`. A virtual IP that the other
 on its new node moves on in the same way.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.cib.objects.constraints import LocationConstraint

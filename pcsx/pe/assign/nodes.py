@@ -4,8 +4,6 @@ A resource's score table (`Resource.allowed`) holds its preferences, and `Node.a
 whether a node can run resources at all. This module also breaks ties between nodes of equal score.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 from pcsx.pe.assign.table_order import in_table_order
@@ -16,7 +14,7 @@ from pcsx.pe.reasons import Why
 from pcsx.pe.scores import NEVER
 from pcsx.pe.sorting import merge_sorted
 
-RankKey = tuple[int, int, bool, str]
+type RankKey = tuple[int, int, bool, str]
 """The negated score, the number of resources, whether it is a move, and the name. Lowest wins."""
 
 

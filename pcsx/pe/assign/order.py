@@ -4,8 +4,6 @@ Placing one top-level resource is a *turn*. Each turn gets its own budget for fo
 (`preferences.py`).
 """
 
-from __future__ import annotations
-
 from pcsx.pe.assign.dispatch import assign
 from pcsx.pe.assign.guest_memory import largest_first
 from pcsx.pe.assign.nodes import add_capacities, current_node, rank_nodes

@@ -3,14 +3,12 @@
 They are related by mandatory colocations or by group membership.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 from pcsx.pe.model import Clone, Node, Resource, ResourceGroup, Role
 from pcsx.values import INFINITY
 
-Need = tuple[Resource, bool]
+type Need = tuple[Resource, bool]
 """A resource that needs a node, and whether this applies only to its promoted instance."""
 
 

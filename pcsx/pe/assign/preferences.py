@@ -7,8 +7,6 @@ between. A preference that would leave no node is dropped.
 The work is limited per *turn*, which is the placement of one top-level resource.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.pe.assign.colocated import attribute_of, has_influence, host_for, this_with, with_this

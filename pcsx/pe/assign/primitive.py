@@ -1,7 +1,5 @@
 """Choose the node of a primitive resource: apply its colocations, then take the best score."""
 
-from __future__ import annotations
-
 from pcsx.cib.properties.cluster_options import QuorumPolicy
 from pcsx.pe.assign.colocated import this_with, with_this
 from pcsx.pe.assign.colocation_effects import apply_colocation

@@ -5,8 +5,6 @@ for the promoted role are added to it, which gives each instance its *promotion 
 instances with the highest priority are promoted; a negative priority forbids promotion.
 """
 
-from __future__ import annotations
-
 from pcsx.cib.properties.cluster_options import QuorumPolicy
 from pcsx.pe.assign.colocated import has_influence, this_with, with_this
 from pcsx.pe.assign.colocation_effects import apply_primary_to_dependent, nodes_of, planned_role

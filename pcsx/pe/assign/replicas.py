@@ -3,8 +3,6 @@
 Many stock agents give every replica the same promotion score, whatever data it has.
 """
 
-from __future__ import annotations
-
 from pcsx.pe.assign.promotable import single_node
 from pcsx.pe.explain.notes import note
 from pcsx.pe.health.replicas import instance_state, progress_of

@@ -5,8 +5,6 @@ That order depends only on the ids, so a compatible scheduler must reproduce it.
 c over the bytes of the id. The table uses open addressing, and rehashes when it fills up.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

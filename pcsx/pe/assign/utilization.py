@@ -4,8 +4,6 @@ This is used only if `placement-strategy` is not `default`. Nodes without enough
 after the scores have been printed, so the printed scores never show it.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 
 from pcsx.pe.assign.colocated import role_resource, this_with, with_this

@@ -5,8 +5,6 @@ that depend on it must not begin a restart yet, and actions that are ordered aft
 wait for the probe too.
 """
 
-from __future__ import annotations
-
 from pcsx.pe.actions.base import new_link, probes_of
 from pcsx.pe.constraints.interleave import compatible_instance
 from pcsx.pe.flags import (

@@ -9,8 +9,6 @@ The result depends on the sequence of these steps, which is the same as in Pacem
 - remove invalid links.
 """
 
-from __future__ import annotations
-
 from pcsx.pe.actions.base import new_link
 from pcsx.pe.actions.make import ensure_action
 from pcsx.pe.actions.summary import state_of

@@ -1,7 +1,5 @@
 """Colocations: from constraints, from resource sets, and implied by groups and containers."""
 
-from __future__ import annotations
-
 from dataclasses import field
 from itertools import pairwise, takewhile
 from typing import Final

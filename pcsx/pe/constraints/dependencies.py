@@ -1,13 +1,11 @@
 """Compute which resources a primitive depends on, through groups, colocations and orders."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from pcsx.pe.model import Primitive, Resource, ResourceGroup, WorkingSet
 from pcsx.values import INFINITY
 
-Relation = dict[str, list[Resource]]
+type Relation = dict[str, list[Resource]]
 """The resources that a primitive, by its configured id, depends on."""
 
 

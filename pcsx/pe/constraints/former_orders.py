@@ -4,8 +4,6 @@ Each resource is ordered only after the nearest dependents that are sure to stop
 the order on to theirs. Ordering every pair in a chain would stall the scheduler on large groups.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Hashable, Iterator, Sequence
 

@@ -1,7 +1,5 @@
 """Orders between two interleaved clones, which apply only between instances on the same node."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from pcsx.cib.new_cluster import AUTO_INTERLEAVE

@@ -4,8 +4,6 @@ They are stored after the configured orders, resource by resource. `pe/flags.py`
 of links (`ORDERED`, `FIRST_IMPLIES_THEN`, `FIRST_BLOCKS_THEN`, ...).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from pcsx.pe.actions.base import new_action

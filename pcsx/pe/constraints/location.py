@@ -3,8 +3,6 @@
 `pcsx.pe.assign.initial_scores` adds them to the resources' score tables later.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.cib.evaluate import RuleContext, passes, substituted

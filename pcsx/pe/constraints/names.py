@@ -5,8 +5,6 @@ own. As in Pacemaker, this works only after the resource has appeared in the his
 Likewise, the name of the service in a bundle refers to all its copies.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from pcsx.cib.objects.constraints import ResourceSet

@@ -5,8 +5,6 @@ such orders, and then never runs the actions. Orders within a group, clone or bu
 dropped. Neither are the scheduler's own orders, with one exception: `_remote_probes_before_resets`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
@@ -19,7 +17,7 @@ from pcsx.pe.model import Action, Ordering, Resource, WorkingSet
 REMOVAL_ORIGIN: Final = "#removal"
 """The origin of an order that is no longer configured (`removals.py`). It yields to all others."""
 
-Inputs = dict[int, tuple[int, ...]]
+type Inputs = dict[int, tuple[int, ...]]
 """The ids of the actions that each action of a transition waits for, by its id."""
 
 

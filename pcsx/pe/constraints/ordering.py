@@ -1,7 +1,5 @@
 """Read order constraints from the CIB and store them as orders between actions (`stored.py`)."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import pairwise
 from typing import Final

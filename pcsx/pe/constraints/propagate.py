@@ -6,8 +6,6 @@ in only one direction. The actions of groups, clones and bundles summarise their
 (`actions/summary.py`), and effects on them are passed on to the members' actions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

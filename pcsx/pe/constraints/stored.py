@@ -3,8 +3,6 @@
 Each order also stores the additional orders that apply if a move becomes a live migration.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.pe.flags import ORDERED, UNLESS_FIRST_MIGRATES

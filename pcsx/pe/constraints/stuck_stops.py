@@ -5,8 +5,6 @@ bundle is on either side of the order, the impossible stop does not reach the ot
 so this module blocks their actions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from pcsx.pe.constraints.propagate import IMPLYING, Propagation, is_stuck_stop

@@ -1,7 +1,5 @@
 """Ticket constraints: resources that need a ticket, and the effect of losing it."""
 
-from __future__ import annotations
-
 from pcsx.cib.objects.constraints import TicketConstraint
 from pcsx.pe.actions.fencing import request
 from pcsx.pe.constraints.names import resolve_names, set_members

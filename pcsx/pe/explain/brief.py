@@ -1,7 +1,5 @@
 """The reasons of a transition that the controller acts on. The worker sends it no others."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

@@ -5,8 +5,6 @@ only if a resource is stopped, and only for small clusters. Larger ones use the 
 has precomputed for failover readiness.
 """
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Final, NamedTuple
 

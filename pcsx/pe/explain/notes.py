@@ -1,7 +1,5 @@
 """Record the reasons for the scheduler's decisions during a run, and collect them at the end."""
 
-from __future__ import annotations
-
 from pcsx.pe.model import Node, Resource, WorkingSet
 from pcsx.pe.reasons import Reason, Why
 

@@ -4,8 +4,6 @@ A remedy is only a proposal. The caller tests it by running the scheduler on the
 produce, and `compare_placements` says whether it helped.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 
 from pcsx.cib.resources import drbd_fences

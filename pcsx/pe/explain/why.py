@@ -4,8 +4,6 @@
 nothing. `pe.remedies` proposes what would help.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from datetime import datetime

@@ -4,8 +4,6 @@ When a dependency is down, the check fails wherever the service runs. Restarting
 service would then only add downtime, so it is left running.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Final
 

@@ -4,8 +4,6 @@ The checks are run by the *checker*, a clone with an instance on each node, whic
 results in node attributes.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.cib.resources.health_checks import CHECKER, CHECKER_CLONE, PREFIX, ConfiguredCheck

@@ -1,7 +1,5 @@
 """Read what the instances of replicated services report, from the scheduler's input."""
 
-from __future__ import annotations
-
 from pcsx.cib.state.status import REPLICA
 from pcsx.common.health import ReplicaState
 from pcsx.pe.model import Node, Resource

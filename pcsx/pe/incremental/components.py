@@ -6,8 +6,6 @@ resources were assigned to each node before it. It does not otherwise depend on 
 of a scheduled working set.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from pcsx.cib.objects.constraints import Constraint
@@ -18,7 +16,7 @@ from pcsx.pe.transitions.graph import enters
 
 Member = str
 """An element of a cell: a top-level resource's id, or NUL plus the key of a node-level action."""
-Dependency = tuple[Member, Member]
+type Dependency = tuple[Member, Member]
 """The second member is placed with the first, or acts after it."""
 
 

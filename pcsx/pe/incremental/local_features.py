@@ -6,8 +6,6 @@ or option causes a full scheduler run until it is added here. Add it only after 
 compared partial and full runs with it.
 """
 
-from __future__ import annotations
-
 from dataclasses import fields
 from typing import Final
 

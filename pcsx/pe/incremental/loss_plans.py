@@ -9,19 +9,14 @@ A node that has lost power may be confirmed as fenced before it leaves the membe
 still applies if it includes the fencing, which the controller then finds already done.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import datetime
-from typing import Generic, TypeVar
 
 from pcsx.cib.changes.planning_updates import NodeChanged, Part
 from pcsx.cib.state.status import NodeStateRecord
 
-PlanT = TypeVar("PlanT")
 
-
-class LossPlans(Generic[PlanT]):
+class LossPlans[PlanT]:
     """The precomputed plans of one cluster."""
 
     def __init__(self) -> None:

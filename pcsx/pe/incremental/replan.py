@@ -11,8 +11,6 @@ changed. Otherwise, or if the configuration uses a feature that `local_features.
 the whole CIB is scheduled.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from dataclasses import field, replace

@@ -5,8 +5,6 @@ If all actions are shown, optional ones are blue, and the names of unmanaged res
 contrast, `emit.dot` draws only the finished transition.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from pcsx.pe.flags import FREES_CAPACITY, IN_GRAPH, OPTIONAL, PSEUDO

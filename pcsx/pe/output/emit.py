@@ -3,8 +3,6 @@
 `graph.py` decides which actions the transition has, and in which order.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from pcsx.pe.digests import escaped

@@ -1,13 +1,11 @@
 """Mask the secrets in a transition, whose actions carry the parameters of their resources."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 
 from pcsx.pe.transition import Transition
 
-_Pairs = tuple[tuple[str, str], ...]
+type _Pairs = tuple[tuple[str, str], ...]
 
 
 def mask_transition(transition: Transition, mask: Callable[[str, str], str]) -> Transition:

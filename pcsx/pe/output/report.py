@@ -3,8 +3,6 @@
 This shows the state read from the operation histories, before any scheduling.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Optional parts of the status: node attributes and failed operations."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import datetime
 from typing import Final

@@ -1,7 +1,5 @@
 """Read the working set for the status. If the scheduler crashes, report that instead of failing."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Final, NamedTuple
 

@@ -3,8 +3,6 @@
 One line for each node that is fenced and each resource that changes, with the reason.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from pcsx.common.lean import dataclass

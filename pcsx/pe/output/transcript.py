@@ -4,13 +4,11 @@
 simulates the transition, and returns the text and all results.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import field
 from datetime import datetime
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pcsx.cib.document import Cib
 from pcsx.common.lean import dataclass
@@ -22,10 +20,9 @@ from pcsx.pe.read.working_set import working_set
 from pcsx.pe.schedule import decide
 from pcsx.pe.simulation.injections import InjectedEvents
 from pcsx.pe.transition import Transition
-
-if TYPE_CHECKING:
-    from pcsx.pe.simulation.simulate import OutputLine
-    from pcsx.pe.simulation.whatif import InjectedOperation
+lazy from pcsx.pe.output.status_details import attribute_lines, failure_lines
+lazy from pcsx.pe.simulation.simulate import OutputLine, carry_out
+lazy from pcsx.pe.simulation.whatif import InjectedOperation, inject_events
 
 _BANNER: Final = (
     "",
@@ -153,10 +150,6 @@ class _Player:
         """Write attributes and failures if requested."""
         if not (self.plan.show_attributes or self.plan.show_failures):
             return
-        from pcsx.pe.output.status_details import (  # most runs do not need it
-            attribute_lines,
-            failure_lines,
-        )
 
         if self.plan.show_attributes:
             self.write(*attribute_lines(work))
@@ -165,8 +158,6 @@ class _Player:
 
     def modify(self, cib: Cib, work: WorkingSet) -> Cib:
         """Apply the requested changes and write them."""
-        from pcsx.pe.simulation.whatif import inject_events  # most runs do not need it
-
         self.write("", "Performing Requested Modifications:")
         changed = inject_events(
             cib,
@@ -197,8 +188,6 @@ class _Player:
 
     def carry_out(self, cib: Cib, work: WorkingSet) -> None:
         """Simulate the transition, and write its actions and the new status."""
-        from pcsx.pe.simulation.simulate import carry_out  # most runs do not need it
-
         plan = self.plan
         result = self.result
         assert result.transition is not None

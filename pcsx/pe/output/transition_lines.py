@@ -1,7 +1,5 @@
 """Summarize a transition as text: which nodes are fenced, and where each resource goes."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from typing import Final, NamedTuple
 

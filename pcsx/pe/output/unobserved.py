@@ -3,8 +3,6 @@
 This is only for reports. The scheduler does not use it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from pcsx.cib.evaluate import truth_of

@@ -6,8 +6,6 @@ A *scope* is a part of the cluster that is temporarily unmanaged: the whole `CLU
 when they are due, and `daemon/executor/reprobes.py` compares their results with the history.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.cib.state.transient import PRIVATE

@@ -8,8 +8,6 @@ The same applies before a service that was down after failures starts again, whe
 cleanup, a new parameter or `failure-timeout`. Whoever repairs a service often starts it to test it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import NamedTuple

@@ -5,8 +5,6 @@ copy that the cluster has started or found there is still probed, because the no
 (`WorkingSet.unprobed`). Pacemaker probes regardless, so its CIBs are not affected.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.cib.objects.constraints import LocationConstraint

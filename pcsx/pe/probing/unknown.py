@@ -4,8 +4,6 @@ After a daemon restart or a cleanup, a node reports each resource that it had st
 probe with the fact `UNPROBED`. Pacemaker has no such entries, so its CIBs are not affected.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Hashable, Iterable
 from dataclasses import replace
 

@@ -6,8 +6,6 @@ module covers the cases in which that does not happen. Only pcsx marks nodes as 
 Pacemaker's CIBs are not affected.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from pcsx.cib.state.status import UNREACHABLE, UNSEEN

@@ -4,8 +4,6 @@ A remote or guest node is reached through a *connection* resource. For a guest n
 connection's *launcher* is the container or virtual machine that the node runs in.
 """
 
-from __future__ import annotations
-
 from pcsx.pe.explain.notes import note
 from pcsx.pe.model import (
     Bundle,

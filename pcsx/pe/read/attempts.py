@@ -1,7 +1,5 @@
 """Read what the nodes have recorded about a resource's failed attempts to run."""
 
-from __future__ import annotations
-
 from pcsx.cib.new_cluster import DEFAULTS_PREFIX, RESOURCE_DEFAULTS
 from pcsx.cib.state.start_failures import START_FAILURES, StartFailures
 from pcsx.pe.model import Node, Primitive, WorkingSet

@@ -10,8 +10,6 @@ The resource might still be running on the standby. So it is stopped there (`sta
 that fails, the node is fenced, or else the resource is held where it is.
 """
 
-from __future__ import annotations
-
 from pcsx.cib.objects.constraints import LocationConstraint
 from pcsx.cib.objects.status import ResourceOperations
 from pcsx.cib.properties.cluster_options import QuorumPolicy

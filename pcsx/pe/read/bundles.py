@@ -5,8 +5,6 @@ a remote connection. All these resources are defined as if they had been configu
 created like any other.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from typing import Final

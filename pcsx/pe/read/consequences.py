@@ -4,8 +4,6 @@
 failure (`on-fail`) is then carried out here.
 """
 
-from __future__ import annotations
-
 from pcsx.cib.objects.status import HistoryOperation
 from pcsx.pe.actions import fencing
 from pcsx.pe.actions.make import ensure_action

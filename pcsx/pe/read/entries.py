@@ -6,8 +6,6 @@ agent's OCF *exit code* (`_RC_...`). As in Pacemaker, a failed probe is *masked*
 that the agent cannot work on the node: the resource then counts as stopped there.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.cib.objects.status import HistoryOperation, ResourceOperations

@@ -4,8 +4,6 @@ An expired failure no longer affects placement. Its fail count is then cleared, 
 if the resource's parameters have changed since a start or monitor failed.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.cib.evaluate import seconds_of

@@ -7,8 +7,6 @@ the target of the migration. The failure stays open until its fail count is clea
 `migration_recovery.py` does once nothing asks the resource to move any more.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.cib.evaluate import integer_of

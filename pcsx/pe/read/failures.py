@@ -1,7 +1,5 @@
 """Fail counts of resources on nodes, with their expiry."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -5,8 +5,6 @@ Memory is removed from the ordinary `utilization`, because it has its own rules
 running resource.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.pe.model import GuestMemory, HostMemory, Node, Primitive, WorkingSet

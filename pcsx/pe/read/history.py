@@ -4,8 +4,6 @@ The history of a guest or remote node is valid only if its connection is known t
 histories of other nodes show. They are therefore read in repeated passes until no more can be read.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from typing import Final

@@ -1,7 +1,5 @@
 """Create the nodes and connections that the configuration implies, for remote and guest nodes."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.cib.objects.nvpairs import InstanceAttributes, MetaAttributes, NvPair

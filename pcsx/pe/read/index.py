@@ -4,8 +4,6 @@ Entries are compared as in Pacemaker: on one node by call id, and between nodes 
 pending entry has no call id yet (`PENDING`), so it is compared by its transition number.
 """
 
-from __future__ import annotations
-
 from pcsx.cib.evaluate import truth_of
 from pcsx.cib.objects.document import Document
 from pcsx.cib.objects.status import HistoryOperation, ResourceOperations, transition_of

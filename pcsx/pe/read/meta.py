@@ -1,7 +1,5 @@
 """The options of a resource, from its own meta attributes, its parents' and the defaults."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.cib.evaluate import duration_ms_of, fill, period_ms_of, truth_of

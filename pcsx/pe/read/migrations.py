@@ -5,8 +5,6 @@ source. It is *partial* if only the first step has finished, and *dangling* if o
 is missing. If a step has failed, the resource may be active on both nodes.
 """
 
-from __future__ import annotations
-
 from pcsx.cib.objects.status import HistoryOperation
 from pcsx.pe.model import Node, Primitive, Role, WorkingSet
 from pcsx.pe.read.active import add_active

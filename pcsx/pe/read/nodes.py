@@ -1,7 +1,5 @@
 """Create the scheduler's nodes from the CIB, with their attributes and utilization."""
 
-from __future__ import annotations
-
 import re
 from bisect import insort
 from typing import Any

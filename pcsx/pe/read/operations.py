@@ -1,7 +1,5 @@
 """Look up a resource's configured operations (`op`), their options and `on-fail`."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.cib.evaluate import duration_ms_of, fill, moment_of, truth_of

@@ -1,7 +1,5 @@
 """Read the cluster properties from the CIB into the scheduler's working set."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from pcsx.cib.properties.cluster_options import QuorumPolicy, cluster_options

@@ -1,7 +1,5 @@
 """Agent parameters of a resource, which can differ between nodes because of rules."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from pcsx.cib.evaluate import RuleContext, depends_on_node, fill

@@ -3,8 +3,6 @@
 Bundles are in `bundles.py`, the effects of meta attributes in `meta.py`.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

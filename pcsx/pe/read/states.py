@@ -5,8 +5,6 @@ daemon is in the process group), `join` (how far it has joined the DC), and `exp
 should be up).
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

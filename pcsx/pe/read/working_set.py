@@ -1,7 +1,5 @@
 """The stages that read a CIB into a working set, in order."""
 
-from __future__ import annotations
-
 from datetime import datetime
 
 from pcsx.cib.document import Cib

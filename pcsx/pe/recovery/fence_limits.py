@@ -5,8 +5,6 @@ off": it has already had nodes fenced twice, and is not started again until it i
 resource is blocked instead. The daemon passes these limits to the scheduler as node attributes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from pcsx.cib.state.status import FOUND_RUNNING, HOLDS_QUORUM, KEPT_OFF, KEPT_OUT, WATCHDOG_ONLY

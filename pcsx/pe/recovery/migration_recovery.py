@@ -6,8 +6,6 @@ This module schedules probes to locate the resource, pins it to its node despite
 clears the failure once nothing requires the move any more.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator
 from dataclasses import replace
 from typing import Final
@@ -29,7 +27,7 @@ from pcsx.values import INFINITY
 REPROBE_DELAY_S: Final = 10
 """The delay before inconclusive probes are repeated, in seconds."""
 
-PlaceResources = Callable[[WorkingSet], object]
+type PlaceResources = Callable[[WorkingSet], object]
 """Runs the scheduler's stages up to the assignment of nodes."""
 
 

@@ -4,8 +4,6 @@ These stops are added to the finished transition. As ordinary actions they would
 resource and everything that is ordered after it. `read/broken_standbys.py` selects them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import replace
 

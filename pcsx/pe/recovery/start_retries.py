@@ -7,8 +7,6 @@ placement first shows that it will start, and that nothing that is running moves
 except the virtual IPs of its own group.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from itertools import islice

@@ -8,8 +8,6 @@ that is ordered after the service. They are therefore added to the finished tran
 related actions wait for the next one, which sees a single copy.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Set
 
 from pcsx.cib.state.copies import COPY, ServiceCopy
@@ -20,7 +18,7 @@ from pcsx.pe.model import SINGLE_KINDS, MultipleActive, Node, Primitive, Working
 from pcsx.pe.reasons import Why
 from pcsx.pe.transition import Busy
 
-Surplus = list[tuple[Primitive, Node]]
+type Surplus = list[tuple[Primitive, Node]]
 
 
 def find_surplus_copies(work: WorkingSet, unverified: Set[Primitive]) -> Surplus:

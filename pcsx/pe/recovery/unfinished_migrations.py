@@ -5,8 +5,6 @@ to it and the shutdown of its two nodes waits for the next transition. Planned t
 move would restart the resource, and a dependency could be restarted underneath it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from typing import NamedTuple

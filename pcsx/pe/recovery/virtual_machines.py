@@ -1,7 +1,5 @@
 """Identify virtual machines, and the resources that must survive a failed live migration."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

@@ -4,8 +4,6 @@ They are in a separate module so that the many simulations without events need n
 `whatif.py`, and start faster.
 """
 
-from __future__ import annotations
-
 from pcsx.common.lean import dataclass
 
 

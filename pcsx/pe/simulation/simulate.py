@@ -4,8 +4,6 @@ Actions take no time. The result is a new `Cib` with the state after the transit
 also uses the functions here that record an operation or a failure in the status section.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import field

@@ -4,8 +4,6 @@ This simulates putting its node in standby, then the node that it moves to, and 
 one scheduler run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from datetime import datetime
 from typing import Final

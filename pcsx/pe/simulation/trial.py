@@ -4,8 +4,6 @@ The trial covers only the changed resources and those that share constraints wit
 that run nothing. So it takes a few milliseconds in a cluster of any size.
 """
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Final
 

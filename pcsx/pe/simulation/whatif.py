@@ -4,8 +4,6 @@
 described by a line of output.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection, Iterable, Mapping
 from copy import deepcopy
@@ -77,7 +75,7 @@ class WhatIfResult:
     errors: list[str] = field(default_factory=list)
 
 
-DigestParameters = Callable[[InjectedOperation], Mapping[str, str]]
+type DigestParameters = Callable[[InjectedOperation], Mapping[str, str]]
 """Returns the parameters with which an operation is later compared with the configuration."""
 
 

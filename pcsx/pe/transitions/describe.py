@@ -4,8 +4,6 @@ That includes the agent's parameters, the meta attributes, and the router: the c
 executes an action for a remote or guest node.
 """
 
-from __future__ import annotations
-
 from pcsx.common import app_environment
 from pcsx.pe.actions.connection import router_of
 from pcsx.pe.actions.unfencing import definitions

@@ -3,8 +3,6 @@
 `describe.py` adds the parameters and meta attributes of each action.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 from pcsx.cib.validation.loops import cyclic_components
@@ -75,7 +73,7 @@ def build(work: WorkingSet, must_wait: Callable[[Action], bool] | None = None) -
     )
 
 
-_Entered = tuple[Action, tuple[int, ...]]
+type _Entered = tuple[Action, tuple[int, ...]]
 """An action of the transition, and the ids of the actions that it waits for."""
 
 

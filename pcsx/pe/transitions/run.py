@@ -9,8 +9,6 @@ Several runs can be in progress at once. Each is `busy` with the resources of it
 which are running or can still start, and the next transition is planned around those.
 """
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Iterable
@@ -36,7 +34,7 @@ GUEST_MIGRATIONS: Final = 2
 
 URGENT: Final = INFINITY
 """Actions with this priority, such as post-notifications, run even after an abort."""
-_QueuePosition = tuple[int, int]
+type _QueuePosition = tuple[int, int]
 """The position in the queue: negated priority, then action id."""
 
 
@@ -105,7 +103,7 @@ class RunEnded:
     aborted: str
 
 
-RunEffect = Perform | RunEnded
+type RunEffect = Perform | RunEnded
 
 
 @dataclass(slots=True)

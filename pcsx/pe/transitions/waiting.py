@@ -6,8 +6,6 @@ wait passes in one direction only: from an action to those that are ordered afte
 a *follower*, such as a backup job, waits for its service, but the service does not wait for it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator
 
 from pcsx.cib.resources.stop_order import reachable
@@ -25,7 +23,7 @@ from pcsx.pe.model import Action, Node, Primitive, Resource, WorkingSet
 from pcsx.pe.transition import FENCING, Busy
 from pcsx.pe.transitions.graph import enters, is_input
 
-_Tops = dict[Resource, Member]
+type _Tops = dict[Resource, Member]
 
 
 def build_wait_predicate(work: WorkingSet, busy: Collection[Busy]) -> Callable[[Action], bool]:

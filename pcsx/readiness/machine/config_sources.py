@@ -3,8 +3,6 @@
 A *source* is listed whether or not it exists here, because it may exist on another node.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from itertools import pairwise

@@ -3,8 +3,6 @@
 These rules see only names and mount tables. `daemon/io/local_data.py` searches the machine.
 """
 
-from __future__ import annotations
-
 import re
 from pathlib import PurePosixPath
 from typing import Final, NamedTuple

@@ -5,8 +5,6 @@ Such an explanation is an *excuse*. It never makes a check pass; it only changes
 "will fail" to "unverified".
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress

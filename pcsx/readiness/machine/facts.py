@@ -3,8 +3,6 @@
 They are answered by the agent `ocf:pcsx:facts` on that node, or by the local daemon.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable

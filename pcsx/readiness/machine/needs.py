@@ -6,8 +6,6 @@ Each function is named after what it requires, as in `needs.program(node, ...)`.
 `node.query` runs a command on the node. Its status is 127 if the program is not installed.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from contextlib import suppress

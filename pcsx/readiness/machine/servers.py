@@ -5,8 +5,6 @@ reads the configuration of the start command, and collects these in a `ServerCon
 ssl;` becomes the listener `("0.0.0.0", 443)`. It skips what it does not understand.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import field

@@ -1,7 +1,5 @@
 """The types with which a service's `readiness.py` says what it needs from a node."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from typing import NamedTuple
 

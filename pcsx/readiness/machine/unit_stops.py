@@ -1,7 +1,5 @@
 """Read from a systemd unit's properties what its stop leaves running, and how long it can take."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from math import ceil
@@ -25,7 +23,7 @@ _SECONDS: Final = {
     "y": 31_557_600,
 }
 
-Properties = Mapping[str, str]
+type Properties = Mapping[str, str]
 
 
 def start_timeout_s(unit: Properties) -> int:

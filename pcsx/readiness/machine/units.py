@@ -3,8 +3,6 @@
 The checks yield an `Unmet` for every requirement that the node does not meet.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterator, Sequence

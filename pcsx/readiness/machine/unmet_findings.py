@@ -1,7 +1,5 @@
 """Turn the requirements that nodes do not meet into the findings of a command."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from pcsx.errors import Finding

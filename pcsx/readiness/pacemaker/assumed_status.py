@@ -3,8 +3,6 @@
 The status is that of a healthy cluster, so whatever stays down in it is the configuration's fault.
 """
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Final, NamedTuple
 

@@ -4,8 +4,6 @@ All nodes are online at a takeover, and each gets one vote. So three or more kee
 one of them, and one of two continues by fencing the other.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from enum import Enum, auto
 from typing import NamedTuple

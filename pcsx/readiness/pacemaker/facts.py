@@ -1,7 +1,5 @@
 """Predict what Corosync and Pacemaker would do after the loss of each node."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from datetime import datetime
 from typing import Final, NamedTuple

@@ -4,8 +4,6 @@ Unlike pcsx, that fencer ignores the case of host names, runs every cluster-glue
 not use a device on a node where its location score is negative or missing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple

@@ -6,8 +6,6 @@ fail is run, and so is whatever Pacemaker does about that failure: it stops the 
 the node if that fails too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
 from enum import Enum, auto
@@ -46,9 +44,9 @@ class StartError(Enum):
 
 _EXIT_CODES: Final = {StartError.GENERIC: 1, StartError.NO_AGENT: 5, StartError.NOT_CONFIGURED: 6}
 
-StartErrors = Mapping[tuple[str, str], StartError]
+type StartErrors = Mapping[tuple[str, str], StartError]
 """The faults by primitive and node."""
-Progress = Callable[[str, int, int], None]
+type Progress = Callable[[str, int, int], None]
 """Receives the node whose loss is simulated next, its number, and the number of nodes."""
 
 

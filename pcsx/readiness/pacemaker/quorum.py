@@ -1,7 +1,5 @@
 """Count votes as Corosync does; see votequorum(5)."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple
 

@@ -4,8 +4,6 @@ Scheduler inputs, and many CIBs in reports, are saved in the middle of a transit
 from such a state would blame a node's loss for what is happening anyway.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import datetime
 from typing import Final

@@ -4,8 +4,6 @@ Usually at most one side has quorum, and fences the other. Both sides act with `
 `no-quorum-policy=ignore`. Only a delay then keeps them from fencing each other.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """What is known about a Pacemaker cluster apart from its CIB."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple
 

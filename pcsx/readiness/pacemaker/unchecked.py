@@ -1,7 +1,5 @@
 """Name everything that the forecast for a Pacemaker cluster assumes, but has not tested."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

@@ -8,8 +8,6 @@ with a *promise* not to elect another leader for a while, which renews the leade
 (`lease.py`). The *view* is the current membership, and a *boot* is one incarnation of a daemon.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

@@ -8,8 +8,6 @@ A *ticket* identifies a proposal to its caller. An *amnesiac* is a node that has
 log entries.
 """
 
-from __future__ import annotations
-
 from dataclasses import field
 from typing import Final
 

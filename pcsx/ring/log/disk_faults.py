@@ -9,8 +9,6 @@ if the log cannot make progress while waiting for it, and those members can cont
 storage outage that affects all nodes at once therefore costs no votes.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import Final
 

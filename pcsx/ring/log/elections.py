@@ -8,8 +8,6 @@ The *view* is the current membership. *down* is the failure detector's timeout. 
 identifies a proposal to its caller.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

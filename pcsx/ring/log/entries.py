@@ -1,7 +1,5 @@
 """The Raft log in memory: the entries after the snapshot, and the voters at each index."""
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterable
 from typing import Final

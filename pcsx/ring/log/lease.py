@@ -9,8 +9,6 @@ clock readings that are echoed back to the node that took them. A *boot* is one 
 node's daemon.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import field
 from typing import Final

@@ -12,8 +12,6 @@ A *boot* is one incarnation of a node's daemon. A *promise* is a voter's commitm
 another leader for a while (`lease.py`). An *amnesiac* has lost acknowledged entries.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from random import Random
 from typing import Final

@@ -13,8 +13,6 @@ time.
 - The feature level is raised by one once all nodes support the next level.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import field, replace
 from typing import Final

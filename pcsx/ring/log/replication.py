@@ -6,8 +6,6 @@ asks all voters to confirm the leader. The responses renew its lease (`lease.py`
 barriers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Final
 

@@ -9,8 +9,6 @@ docs/internals/ring.md, section 7, has the full rule.
 With `ForceNew`, an administrator can similarly restart a cluster of any size from one node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 

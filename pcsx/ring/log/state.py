@@ -9,8 +9,6 @@ Each module modifies only its own fields. Terms used here:
 - *down*: the failure detector's timeout
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import field
 from random import Random
@@ -190,7 +188,7 @@ class Leading:
         self.stamped_ms[node] = now_ms
 
 
-Role = Following | Candidate | Leading
+type Role = Following | Candidate | Leading
 
 
 # --- the state ------------------------------------------------------------------------------------

@@ -5,8 +5,6 @@ The entry that shortens the timeout therefore records the former one, and all wa
 use that (`RingConfig.longest_down_ms`). The leader removes the record once it can no longer matter.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from pcsx.ring.config import FORMER_TIMEOUT, RingConfig

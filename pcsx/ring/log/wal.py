@@ -13,8 +13,6 @@ The last committed entry is stored in two places: in a truncate record past the 
 and after the slot's checksum. Older releases ignore both.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterable, Sequence
 from typing import Final

@@ -7,8 +7,6 @@ Messages sent after the report are held back until all nodes have reported, and 
 everywhere.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import NamedTuple
 

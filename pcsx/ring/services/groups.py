@@ -5,8 +5,6 @@ change for each of its groups at the end of the view, which all members reach af
 message.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from enum import IntEnum
 from typing import Final

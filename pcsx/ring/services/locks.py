@@ -11,8 +11,6 @@ A node without quorum treats its own locks as lost. The other nodes treat them a
 node's daemon is known to have exited.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Final
 
@@ -59,7 +57,7 @@ class SendLockMessage:
     word: Granted | HolderEnded
 
 
-LocksEffect = Grant | Free | SendLockMessage
+type LocksEffect = Grant | Free | SendLockMessage
 
 
 @dataclass(slots=True)

@@ -5,28 +5,24 @@ and gets the later events. If these are no longer stored, or the revision is fro
 the daemon, the watcher must first read the current state again (*resync*).
 """
 
-from __future__ import annotations
-
 from collections import deque
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from pcsx.common.lean import dataclass
 
 KEPT: Final = 1024
 """Number of events kept for watchers that reconnect."""
 
-Event = TypeVar("Event")
-
 
 @dataclass(frozen=True, slots=True)
-class Missed(Generic[Event]):
+class Missed[Event]:
     """The events that a reconnecting watcher has missed; with *resync*, they are not available."""
 
     events: tuple[tuple[str, Event], ...]
     resync: bool
 
 
-class Feed(Generic[Event]):
+class Feed[Event]:
     """A numbered stream of events. *boot* identifies this run of the daemon."""
 
     def __init__(self, boot: str, *, kept: int = KEPT) -> None:

@@ -5,8 +5,6 @@ did not order, then sends its complete `ServiceState`, and after that only chang
 build the same tables without having to request anything.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Mapping
 from typing import Any, Final

@@ -10,8 +10,6 @@ Node names can contain dots. A key that fits several members belongs to the one 
 name, so `view.node.a.b.x` is a key of `a.b` and not of `a`.
 """
 
-from __future__ import annotations
-
 import re
 import struct
 from collections.abc import Collection, Iterable
@@ -81,7 +79,7 @@ def _is_valid_value(kind: StoredType, value: str) -> bool:
                 signed = kind.startswith("i")
                 low = -(1 << bits - 1) if signed else 0
                 return low <= int(value) < low + (1 << bits)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return False
     return True
 
@@ -96,7 +94,7 @@ class StoreEntry:
 
 
 StoreEffect = StoreEntry
-Triple = tuple[str, str, str]
+type Triple = tuple[str, str, str]
 
 
 class Store:

@@ -6,8 +6,6 @@ public key. On P-256 it is the x coordinate, and static keys are chosen so that 
 messages carry the whole point, uncompressed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import lru_cache
 from itertools import count

@@ -9,8 +9,6 @@ A second key, derived from the first, lets a crash kernel report a kernel panic.
 used to forge a death notice.
 """
 
-from __future__ import annotations
-
 import hmac
 import struct
 from typing import Final

@@ -6,8 +6,6 @@ never share a nonce. The path is only an optimisation: retransmissions, and mess
 it, go through the heart.
 """
 
-from __future__ import annotations
-
 import json
 from collections import Counter, defaultdict
 from collections.abc import Sequence
@@ -32,7 +30,7 @@ from pcsx.ring.transport.seal import PACKET_CIPHERS, REKEY_PACKETS, PacketCipher
 DIRECT_MAX: Final = 48 * 1024
 """Largest message on this path, in bytes. The heart paces the packets of larger messages."""
 
-Packets = tuple[int, Address, list[bytes]]
+type Packets = tuple[int, Address, list[bytes]]
 """The link, the address, and the packets of one message. All but the last have the same size."""
 
 

@@ -9,8 +9,6 @@ detector collects the rows of all nodes and passes them to the brain, which uses
 one-way links. A *boot* is one incarnation of a node's daemon.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

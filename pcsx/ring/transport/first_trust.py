@@ -13,8 +13,6 @@ methods establishes trust in the keys:
 `TrustChannel` does no I/O. Any error closes the channel and records the reason.
 """
 
-from __future__ import annotations
-
 import base64
 import binascii
 import re

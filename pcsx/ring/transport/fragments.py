@@ -4,8 +4,6 @@ If a fragment is lost, the whole message is lost, and the layer above retransmit
 Incomplete messages are limited in total size and in age.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterable, Iterator
 from dataclasses import field

@@ -5,8 +5,6 @@ heart never waits for the brain: a frame that does not fit into the socket is dr
 Frames are not encrypted. `codec.py` encodes and decodes them.
 """
 
-from __future__ import annotations
-
 from enum import IntEnum
 
 from pcsx.common.fencing_hardware import WatchdogFault, WatchdogSearch

@@ -4,8 +4,6 @@ The protocol itself is in `session.py`. This module sends its packets, passes in
 peer's `Association`, and starts using each new session. A *call* is a handshake initiation.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.ring.codec import Malformed

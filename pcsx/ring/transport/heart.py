@@ -6,12 +6,9 @@ working while the brain is busy, and each heartbeat says how long the brain has 
 While the node is in a cluster, most of the work is delegated to `RingHeart`.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from itertools import count
-from typing import TYPE_CHECKING
 
 from pcsx.ring.codec import Malformed
 from pcsx.ring.config import MAX_NODES, RingConfig
@@ -50,9 +47,7 @@ from pcsx.ring.transport.seal import PACKET_CIPHERS, PacketCiphers
 from pcsx.ring.transport.session import Gate, LocalIdentity
 from pcsx.ring.transport.watchdog_feeder import WatchdogFeeder
 from pcsx.values import Now, Tick
-
-if TYPE_CHECKING:
-    from pcsx.replies import TransportStats
+lazy from pcsx.replies import TransportStats
 
 
 class Heart:

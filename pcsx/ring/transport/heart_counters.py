@@ -1,12 +1,9 @@
 """Counters of the heart for `pcsx ring stats`: packets, drops by reason, and late heartbeats."""
 
-from __future__ import annotations
-
 from collections import deque
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
-if TYPE_CHECKING:
-    from pcsx.replies import TransportStats
+lazy from pcsx.replies import TransportStats
 
 MAX_RECENT_MISSES: Final = 10
 

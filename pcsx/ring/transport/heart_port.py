@@ -5,8 +5,6 @@ The state machine `Heart` (`heart.py`) consumes the events and returns the effec
 frames in `frames.py`.
 """
 
-from __future__ import annotations
-
 from pcsx.common.fencing_hardware import WatchdogSearch
 from pcsx.common.lean import dataclass
 from pcsx.ring.cipher_suites import CipherSuite
@@ -59,7 +57,7 @@ class WatchdogPetted:
     error: str = ""
 
 
-HeartEvent = Datagram | FromBrain | Pressure | Tick | WatchdogArmed | WatchdogPetted
+type HeartEvent = Datagram | FromBrain | Pressure | Tick | WatchdogArmed | WatchdogPetted
 
 
 # --- effects --------------------------------------------------------------------------------------
@@ -130,7 +128,7 @@ class ResetWithoutWatchdog:
     """Reset this machine at once, because its watchdog should have fired by now."""
 
 
-HeartEffect = (
+type HeartEffect = (
     SendDatagram
     | ReportToBrain
     | Bind

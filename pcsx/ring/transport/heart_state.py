@@ -3,10 +3,6 @@
 `HeartState` also encrypts and sends packets to peers. Each component modifies only its own fields.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from pcsx.ring.config import RingConfig, RingNode
 from pcsx.ring.transport import packets
 from pcsx.ring.transport.failure_detector import Detector, PeerHealth
@@ -17,9 +13,7 @@ from pcsx.ring.transport.heart_port import HeartEffect, ReportToBrain
 from pcsx.ring.transport.links import Link, PeerLinks
 from pcsx.ring.transport.packets import Refusal
 from pcsx.ring.transport.session import Association, Directory, LocalIdentity
-
-if TYPE_CHECKING:
-    from pcsx.replies import PeerStats
+lazy from pcsx.replies import PeerStats
 
 
 class Peer:

@@ -5,8 +5,6 @@ does not wake the receiver. While there is no news and no packet loss, the node 
 heartbeats at a longer interval.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.ring.transport import packets

@@ -4,8 +4,6 @@ Heartbeats update the link and the failure detector, messages go to the brain, a
 go to `Handshakes`. An invalid packet raises `Dropped` or `Malformed`, and the caller counts it.
 """
 
-from __future__ import annotations
-
 from pcsx.ring.codec import Malformed
 from pcsx.ring.port import Note
 from pcsx.ring.transport import packets

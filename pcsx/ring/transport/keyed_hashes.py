@@ -4,8 +4,6 @@ The default suite uses BLAKE2s. The FIPS suite uses HMAC-SHA256 and SHA-256, tru
 does not load `cryptography`, because the supervisor imports it and must stay small.
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 from typing import Final

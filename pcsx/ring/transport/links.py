@@ -5,16 +5,12 @@ which its sender hears the receiver, so that data avoids one-way links. It also 
 packet received, so that the path MTU is discovered without ICMP.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pcsx.ring.config import MAX_LINKS, Address
 from pcsx.ring.transport.heart_port import HeartEffect, SendDatagram
 from pcsx.ring.transport.packets import PACKET_SIZES
-
-if TYPE_CHECKING:
-    from pcsx.replies import LinkStats
+lazy from pcsx.replies import LinkStats
 
 SIZE_HELD_MS: Final = 35_000
 """How long the largest packet received remains valid as the path's packet size."""

@@ -4,8 +4,6 @@ Small messages to the same peer are packed into shared packets. Large ones are f
 fragments are sent in paced bursts.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from typing import Final
 

@@ -6,8 +6,6 @@ is not in the specification. It is used as in the Rust library snow, with uncomp
 as the shared secret.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from copy import copy
 from typing import Final, Literal
@@ -40,7 +38,7 @@ _PATTERNS: Final = {
     "IK": ("e es s ss", "e ee se"),
 }
 """The tokens of each message. `K` in a name means that the static key is known in advance."""
-_Cipher = tuple[type[AESGCM] | type[ChaCha20Poly1305], Literal["big", "little"]]
+type _Cipher = tuple[type[AESGCM] | type[ChaCha20Poly1305], Literal["big", "little"]]
 _CIPHERS: Final[dict[str, _Cipher]] = {
     "AESGCM": (AESGCM, "big"),
     "ChaChaPoly": (ChaCha20Poly1305, "little"),

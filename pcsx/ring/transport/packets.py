@@ -7,8 +7,6 @@ in `session.py`. The *heart* is the process that sends these packets, and the *b
 daemon's main process.
 """
 
-from __future__ import annotations
-
 import struct
 from typing import Final, NamedTuple
 
@@ -189,7 +187,7 @@ class Vouch:
     boot: Boot
 
 
-Control = Gossip | Refusal | Ask | Ping | Pong | Vouch
+type Control = Gossip | Refusal | Ask | Ping | Pong | Vouch
 
 WIRE: Final[Codec[Hello | Welcome | Control]] = Codec(
     1,

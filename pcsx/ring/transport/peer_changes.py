@@ -4,8 +4,6 @@ Peers and links that have not changed keep their sessions. A *boot* is one incar
 daemon.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

@@ -4,8 +4,6 @@ Nodes gossip their *rows*, the sets of peers that each one hears. A node that st
 asks up to `HELPERS` other nodes to ping it, and each of them sends a `Vouch` if the peer answers.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.ring.codec import Malformed

@@ -1,7 +1,5 @@
 """Detects which cipher suites this machine's cryptographic libraries support."""
 
-from __future__ import annotations
-
 from cryptography.exceptions import InternalError, UnsupportedAlgorithm
 
 from pcsx.errors import Failed

@@ -1,7 +1,5 @@
 """The Noise KKpsk2 handshake for a UDP session between two nodes, and its key derivation."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final, NamedTuple
 

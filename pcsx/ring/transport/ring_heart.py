@@ -5,8 +5,6 @@
 shared state is in `heart_state`. The brain is the daemon's main process.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

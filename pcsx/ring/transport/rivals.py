@@ -5,8 +5,6 @@ its session, whatever boot counter a rival presents. After a genuine restart the
 silent, so the new one waits for at most the *suspect* timeout (docs/internals/ring.md 3.4).
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.ring.transport.frames import Boot

@@ -5,8 +5,6 @@ with the reason, and changes no state. The nonce is the packet counter, which ne
 one key.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Final, Protocol
 

@@ -13,8 +13,6 @@ under it. A MAC under the cluster key is verified before any Diffie-Hellman oper
 flood of handshakes, the initiator must also prove its address with a cookie, as in WireGuard.
 """
 
-from __future__ import annotations
-
 import hmac
 import struct
 from collections.abc import Callable, Iterator
@@ -172,7 +170,7 @@ class Attempt:
     created_ms: int
 
 
-Directory = dict[int, SealedChannel | Attempt]
+type Directory = dict[int, SealedChannel | Attempt]
 """Sessions and pending handshakes, keyed by the session id in incoming packets."""
 
 

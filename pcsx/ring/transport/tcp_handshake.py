@@ -7,8 +7,6 @@ bound before it has seen anything, and the other end has sent everything before 
 bytes. An empty fourth message confirms the keys to the opener.
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 from collections.abc import Callable

@@ -12,8 +12,6 @@ later than assumed. Two things keep the assumption true:
   the watchdog does not fire, the heart resets the machine itself.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

@@ -9,8 +9,6 @@ message, so that its processes wake up only once. If that next message does not 
 itself be waiting for the held messages, so nothing is held for it for a while.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence, Set
 from typing import Final
 
@@ -34,7 +32,7 @@ NO_HOLD_MIN_MS: Final = 10
 NO_HOLD_MAX_MS: Final = 1000
 """Minimum and maximum time for which holding is suspended after a hold has timed out."""
 
-Sends = dict[tuple[int, bool], list[int]]
+type Sends = dict[tuple[int, bool], list[int]]
 """Recipients, keyed by the first sequence number they lack and whether to use the fast path."""
 
 

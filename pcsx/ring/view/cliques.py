@@ -5,8 +5,6 @@ of the reachability that the nodes report (docs/internals/ring.md, section 4), s
 same reports compute the same groups.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 
 

@@ -5,8 +5,6 @@ from the acknowledgements which are *stable*, that is, held by every member. As 
 messages are delivered only once they are stable.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Final
 

@@ -6,8 +6,6 @@ further loss. A clean shutdown does not count. The caller decides whether the no
 quorum.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import field
 from typing import Final

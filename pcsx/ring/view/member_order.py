@@ -8,8 +8,6 @@ AGREED messages of process groups use the *direct path*, a fast path that bypass
 process and has its own encoding. That is safe because retransmissions always take the normal path.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

@@ -11,8 +11,6 @@ same message.
 a node's daemon; a restarted node counts as a different member.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import field, replace
 from typing import Final

@@ -8,8 +8,6 @@ Each node publishes a *row* of the reachability matrix: the nodes that it hears.
 of nodes of which at least one does not hear the other. A *boot* is one incarnation of a daemon.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import Final
 

@@ -5,8 +5,6 @@ old view it holds. These pure functions compute from the reports the *cut*, the 
 old view, and which member copies the missing messages to the others.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from pcsx.ring.messages import NO_VIEW, Copy, Cut, Flush

@@ -8,8 +8,6 @@ held by all members. When the view ends, recovery uses `have`, `copy`, `store` a
 view sends nothing.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections import deque
 from collections.abc import Callable, Iterable, Sequence, Set
@@ -28,7 +26,7 @@ WINDOW_BYTES: Final = 256 * 1024
 """Largest size of a sender's messages that are not ordered yet."""
 REMINDER_MS: Final = (50, 400)
 
-Readers = Callable[[bytes], Set[int] | None]
+type Readers = Callable[[bytes], Set[int] | None]
 """Returns the nodes on which a client waits for a message, or None for all nodes."""
 
 

@@ -3,8 +3,6 @@
 Each of the other services that it can use adds its keys in a base class.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import Self

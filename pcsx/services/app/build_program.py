@@ -1,7 +1,5 @@
 """The keys that every application has: its program, and the health check of its port or URL."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from contextlib import suppress

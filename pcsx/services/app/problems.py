@@ -1,7 +1,5 @@
 """What the refused move of an application says if its local data holds it."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Check whether a node could run the command of an `ocf:pcsx:app` resource."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The key `backup` of an application: a job that runs where its data is."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import Self

@@ -1,7 +1,5 @@
 """The parameters of an `ocf:pcsx:backup` resource, which are the entries of the key `backup`."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Final, NamedTuple

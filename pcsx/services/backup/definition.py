@@ -1,7 +1,5 @@
 """The part of a backup from which an application is defined again, without its old cluster."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import Final, TypedDict
 

@@ -1,7 +1,5 @@
 """Check whether a node could take a backup."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Final
 

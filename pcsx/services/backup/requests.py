@@ -1,7 +1,5 @@
 """The requests about a volume's data sets, which commands send to the node that has it mounted."""
 
-from __future__ import annotations
-
 from typing import Final, TypedDict
 
 from pcsx.services.volume.kept_data import DataSet

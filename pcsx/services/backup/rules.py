@@ -4,8 +4,6 @@ A backup is a restic snapshot. All that is known about it is in its tags, so a n
 nothing but the repository.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Sequence
 from itertools import pairwise

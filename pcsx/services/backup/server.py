@@ -1,10 +1,7 @@
 """The part of the file service that brings data onto a volume, while its service keeps running."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Callable
-from typing import TypeVar
 
 from pcsx.errors import Failed
 from pcsx.files.channel import Channel, Handler, build_handler
@@ -22,8 +19,6 @@ from pcsx.services.volume import kept_data
 from pcsx.services.volume.agent.data_sets import DataSets, new_label
 from pcsx.services.volume.settings import is_volume_name
 
-_Request = TypeVar("_Request", bound=VolumeRequest)
-
 
 def list_handlers() -> dict[str, Handler]:
     return {
@@ -34,10 +29,10 @@ def list_handlers() -> dict[str, Handler]:
     }
 
 
-def _build_handler(
-    kind: type[_Request], work: Callable[[Channel, DataSets, _Request], None]
+def _build_handler[RequestT: VolumeRequest](
+    kind: type[RequestT], work: Callable[[Channel, DataSets, RequestT], None]
 ) -> Handler:
-    def serve(channel: Channel, request: _Request) -> None:
+    def serve(channel: Channel, request: RequestT) -> None:
         if not is_volume_name(request["volume"]):
             raise Failed("the volume's name is invalid")
 

@@ -1,7 +1,5 @@
 """Refuse to take over a stack that the cluster would start differently, or could not keep whole."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from glob import escape
 from posixpath import basename, dirname, join, normpath
@@ -13,7 +11,7 @@ from pcsx.services.compose.config import StackSettings
 from pcsx.services.compose.config_stack import Stack, StackDifference, StackInspection
 from pcsx.text.listing import listed
 
-Inspections = Mapping[str, StackInspection]
+type Inspections = Mapping[str, StackInspection]
 """How each node that has answered sees the stack."""
 
 _MAIN_FILES: Final = ("compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml")

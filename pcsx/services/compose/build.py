@@ -1,7 +1,5 @@
 """The keys that make an application a Compose stack."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The parameters of an `ocf:pcsx:compose` resource."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Mapping

@@ -4,8 +4,6 @@ A `StackInspection` is sent to recipes and readiness checks, so no field may hol
 variable, which can be a password.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import Mapping

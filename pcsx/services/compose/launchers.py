@@ -4,8 +4,6 @@ Such a container is a child of the engine. Stopping the unit ends only the clien
 policy starts it again when a fenced node boots, so it can run on two nodes.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Decide for each writable mount of a stack whether it follows the stack, and name the others."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from enum import Enum, auto
@@ -32,7 +30,7 @@ class BindSource(Enum):
     """It is on shared storage or in memory."""
 
 
-BindMounts = Mapping[str, BindSource]
+type BindMounts = Mapping[str, BindSource]
 
 
 class MirrorChoice(NamedTuple):

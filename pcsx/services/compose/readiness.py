@@ -1,7 +1,5 @@
 """Check whether a node could run a Compose stack, and whether a unit loses track of a container."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from functools import partial
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """Ask a node about a Compose stack, and tell the stack's configuration from its data."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping, Sequence

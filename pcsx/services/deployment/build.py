@@ -1,7 +1,5 @@
 """The keys with which an application brings its own release, files, variables and secrets."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterator

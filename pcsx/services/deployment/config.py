@@ -4,22 +4,18 @@ Files and secrets are objects in the nodes' stores (`pcsx/files/`), and the para
 their digests. Each of them begins with a random *salt*, so its digest cannot confirm a guess.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 import zlib
 from collections.abc import Mapping
 from enum import StrEnum
 from posixpath import normpath
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from pcsx.common.app_environment import APP_ID, VARIABLE_NAME
 from pcsx.services.compose.config import StackSettings
 from pcsx.text.assignments import parse_assignments
-
-if TYPE_CHECKING:
-    from pcsx.cib.document import Cib
+lazy from pcsx.cib.document import Cib
 
 RELEASES_ROOT: Final = "/opt/pcsx-releases"
 """Programs below /var are often forbidden, by noexec or by SELinux."""

@@ -1,7 +1,5 @@
 """The requests about applications that commands send to the nodes' file services."""
 
-from __future__ import annotations
-
 from typing import Final, TypedDict
 
 FETCH: Final = "fetch"

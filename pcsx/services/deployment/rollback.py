@@ -1,7 +1,5 @@
 """What a rollback does to an application's secrets, and to a migration that is running."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from pcsx.apps.configured import ResourceIndex

@@ -4,8 +4,6 @@
 disk, so it cannot get in the way of the agent.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """The resources of the recipe `drbd-db`: a database on a DRBD device that the user has set up."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import Self

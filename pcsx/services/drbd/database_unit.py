@@ -4,8 +4,6 @@ This finds its data directory, builds its health check, and yields an `Unmet` fo
 that a node does not meet.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from posixpath import basename, join

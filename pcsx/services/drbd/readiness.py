@@ -3,8 +3,6 @@
 Each check yields an `Unmet` for every requirement that the node does not meet.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """Report whether the file system of a resource of `ocf:heartbeat:Filesystem` accepts writes."""
 
-from __future__ import annotations
-
 import os
 
 from pcsx.common.health import AgentHealth, Condition, critical, warning

@@ -1,7 +1,5 @@
 """The mount of a file system in any recipe, and the recipe `filesystem`."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass

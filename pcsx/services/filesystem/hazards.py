@@ -1,7 +1,5 @@
 """Warn of a file system on a directory that the node cannot do without."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

@@ -4,8 +4,6 @@ A process that waits for a disk cannot be killed, and cannot exit while one of i
 The write is therefore made by a detached process, which the caller abandons after its time limit.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import select

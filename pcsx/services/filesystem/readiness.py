@@ -1,7 +1,5 @@
 """Check that a node could mount a file system, and has nothing else on its mount point."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

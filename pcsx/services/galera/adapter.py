@@ -1,7 +1,5 @@
 """The adapter for `ocf:heartbeat:galera`. A server runs only while its instance is promoted."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.common.health import AgentHealth, ReplicaState, warning

@@ -1,7 +1,5 @@
 """Run SQL on the local Galera server, with whichever login still works."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import pwd
@@ -13,7 +11,7 @@ from typing import Final
 from pcsx.services.ocf.files import read, remove, write
 from pcsx.system.programs import run_program
 
-ServerState = Mapping[str, str]
+type ServerState = Mapping[str, str]
 """Status variables, settings and the provider's options, by name."""
 
 _AS_AGENT: Final = """

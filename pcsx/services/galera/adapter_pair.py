@@ -7,8 +7,6 @@ is told to wait much longer for the other, and commits block meanwhile. When the
 the survivor ends the wait with `pc.ignore_sb`, applies those write sets, and stays primary.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

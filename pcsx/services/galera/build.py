@@ -1,7 +1,5 @@
 """The resources of the recipe `galera`: multi-primary MariaDB, with VIPs on a synced node."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import Final, Self

@@ -1,7 +1,5 @@
 """Read the options of a MariaDB server, and derive those that make it replicate with TLS."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

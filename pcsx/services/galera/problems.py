@@ -1,7 +1,5 @@
 """Explain for which node the stock agent of Galera waits, which it only writes to its log."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Collection
 from typing import Final

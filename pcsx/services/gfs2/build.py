@@ -1,7 +1,5 @@
 """The resources of the recipe `gfs2`: a file system on all nodes, with the lock manager (DLM)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Check a node for the lock managers that a cluster file system needs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The resources of the recipe `haproxy`: the load balancer as a unit, behind a virtual IP."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 

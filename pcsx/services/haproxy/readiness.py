@@ -1,7 +1,5 @@
 """Read the configuration of HAProxy, and say how to test it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from posixpath import join
 from typing import Final

@@ -4,8 +4,6 @@ The device has the API's URL, the token, and each node's server ID in `pcmk_host
 agent reads them there too, so that a new token restarts nothing.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Refuse more private addresses than a server at Hetzner Cloud could take over."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from datetime import datetime
@@ -13,6 +11,8 @@ from pcsx.cib.edit.read import parameters_of_agent
 from pcsx.errors import Finding
 from pcsx.services.hetzner.config import ALIASES_MAX
 from pcsx.text.listing import listed
+lazy from pcsx.readiness.candidates import Candidates
+lazy from pcsx.services.hetzner.agent.addresses import is_alias
 
 
 def check_alias_limit(change: PendingChange) -> Iterator[Finding]:
@@ -36,10 +36,6 @@ def _count_aliases(cib: Cib, wall: datetime) -> Counter[str]:
     movers = parameters_of_agent(cib, ADDRESS_AGENT.key)
     if len(movers) <= ALIASES_MAX:
         return Counter()
-
-    # Every change is reviewed with this module, and these are slow to load.
-    from pcsx.readiness.candidates import Candidates
-    from pcsx.services.hetzner.agent.addresses import is_alias
 
     candidates = Candidates(cib, wall)
     return Counter(

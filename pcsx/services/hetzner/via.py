@@ -1,7 +1,5 @@
 """`via=hetzner` in recipes, which is the default in a cluster that has the fence device."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import product
 from typing import Final

@@ -1,7 +1,5 @@
 """The keys that make an application a job: `schedule=`, a timer in `unit=`, and `with=`."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass, replace

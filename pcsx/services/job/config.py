@@ -1,7 +1,5 @@
 """The parameters of an `ocf:pcsx:job` resource, and the names of its systemd units."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Translate a schedule in a crontab's syntax into systemd's calendar syntax, and its date tests."""
 
-from __future__ import annotations
-
 import re
 from typing import Final, NamedTuple
 

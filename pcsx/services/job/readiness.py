@@ -1,7 +1,5 @@
 """Check whether a node could run a job, also that of a plain `systemd:NAME.timer` resource."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from posixpath import dirname

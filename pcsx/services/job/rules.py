@@ -6,8 +6,6 @@ is recorded as missed. Unless the job is disabled, only a claim passes due times
 latest of them, however late that is.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple

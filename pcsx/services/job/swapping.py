@@ -1,14 +1,12 @@
 """Change a job's record in the replicated log, with compare-and-swap."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 
 from pcsx.common.job_runs import JobRecord, StoredJobRecord
 from pcsx.protocol import GetJobRecord, Request, SwapJobRecord
 
-Change = Callable[[JobRecord | None], JobRecord | None]
+type Change = Callable[[JobRecord | None], JobRecord | None]
 """Returns the new record. It may be called again, also with a record that has its own change."""
 
 

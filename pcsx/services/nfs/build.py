@@ -1,7 +1,5 @@
 """The resources of the recipe `nfs`, whose clients keep their open files and locks in a move."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from itertools import takewhile

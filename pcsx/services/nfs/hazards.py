@@ -1,7 +1,5 @@
 """Warn of an export that starts after its virtual IP."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from pcsx.catalog.tables import ADDRESS_AGENTS

@@ -1,7 +1,5 @@
 """Check a node for an NFS server, and for exports outside the cluster's control."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Refuse NFS exports that their agent accepts, but that would break the server or its clients."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import PurePosixPath
 

@@ -1,7 +1,5 @@
 """Run a job in a background process that outlives the agent, and so is not bound by its timeout."""
 
-from __future__ import annotations
-
 import contextlib
 import fcntl
 import os

@@ -1,12 +1,12 @@
 """One call of a resource agent: its parameters, its privileges and its exit status."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import sys
 from collections.abc import Callable, Iterator, Mapping
 from typing import Final
+
+lazy from pcsx.common.app_environment import list_unit_settings
 
 OK: Final = 0
 FAILED: Final = 1
@@ -34,8 +34,6 @@ def get_parameter(name: str, default: str = "") -> str:
 
 def format_environment_settings() -> str:
     """Return the lines for `[Service]` that give a unit its application's variables."""
-    from pcsx.common.app_environment import list_unit_settings
-
     run_dir = os.environ.get("PCSX_RUN_DIR", "/run/pcsx")
     settings = list_unit_settings(get_parameter("CRM_meta_pcsx_environment"), run_dir)
     return "".join(f"{line}\n" for line in settings)

@@ -1,7 +1,5 @@
 """Read and write the small files in which agents keep their state."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 
@@ -13,7 +11,7 @@ def read(path: str) -> str:
     try:
         with open(path, errors="replace") as file:
             return file.read()
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return ""
 
 
@@ -22,7 +20,7 @@ def read_exactly(path: str) -> str:
     try:
         with open(path, "rb") as file:
             return os.fsdecode(file.read())
-    except (FileNotFoundError, NotADirectoryError, IsADirectoryError, PermissionError):
+    except FileNotFoundError, NotADirectoryError, IsADirectoryError, PermissionError:
         return ""
 
 

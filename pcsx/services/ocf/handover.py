@@ -11,8 +11,6 @@ primary on only one node. So the agent may leave a writable server behind when i
 - `handover-verify` fails unless a server that was handed back accepts writes or replicates.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os
@@ -37,7 +35,7 @@ HANDOVER_ACTIONS: Final = (
 )
 VERIFY_S: Final = 20
 """How long a server that was handed back gets to do its work. Replicas may have to reconnect."""
-HandoverPhase = Literal["", "adopting", "released"]
+type HandoverPhase = Literal["", "adopting", "released"]
 
 
 class ExistingServer(TypedDict):
@@ -118,7 +116,7 @@ class HandoverMarker:
     def _read_stored_phase(self) -> HandoverPhase:
         try:
             resource, text = json.loads(read(self._path))
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return ""
         if resource != self._resource:
             return ""

@@ -1,7 +1,5 @@
 """What an adapter is told about the instance that it observes."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from enum import StrEnum
 from typing import NamedTuple

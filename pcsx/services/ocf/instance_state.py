@@ -1,7 +1,5 @@
 """The state of an instance that has no process: whether it was started, and its health."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 

@@ -5,8 +5,6 @@ proves that the service can neither run nor write, and never waits for the netwo
 The *cleanup*, which is the agent's ordinary stop, follows in the background.
 """
 
-from __future__ import annotations
-
 import contextlib
 import fcntl
 import os

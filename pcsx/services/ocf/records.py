@@ -3,8 +3,6 @@
 A record is a cluster property, named after its resource or with the `record_prefix` of its service.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final, NamedTuple
 

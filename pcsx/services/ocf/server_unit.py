@@ -5,8 +5,6 @@ cluster relies on. So the unit is stopped without touching the server, which mov
 its own. Nothing of that is left in systemd's configuration.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re
@@ -163,7 +161,7 @@ class ServerUnit:
         """Keep a unit from restarting the server *pid*, which the caller is about to stop."""
         try:
             self.take_out(pid)
-        except (ActionFailed, OSError):  # a failed stop would get the node fenced
+        except ActionFailed, OSError:  # a failed stop would get the node fenced
             if unit := self.of_process(pid):
                 _run("systemctl", "stop", "--no-block", "--", unit)
 

@@ -3,13 +3,13 @@
 No authority signs it, and it never expires. Each agent has its own way to authenticate a peer.
 """
 
-from __future__ import annotations
-
 from typing import Final
+lazy from datetime import UTC, datetime
 
 from pcsx.services.ocf.call import NOT_CONFIGURED, ActionFailed, as_caller, get_parameter
 from pcsx.services.ocf.files import read
 from pcsx.system.files import write_atomically
+lazy from pcsx.system.certificates import generate_certificate
 
 _NAME: Final = "pcsx-replication"
 """Galera's state transfer fails if this has a space."""
@@ -42,10 +42,6 @@ def provide_certificate(path: str) -> str:
 
 def create_certificate() -> str:
     """Return a new key and its certificate as PEM."""
-    from datetime import UTC, datetime  # imported late, because they would slow every monitor
-
-    from pcsx.system.certificates import generate_certificate
-
     # A node whose clock is wrong must still replicate.
     start = datetime(1970, 1, 2, tzinfo=UTC)
     end = datetime(9999, 12, 31, tzinfo=UTC)

@@ -5,8 +5,6 @@ promotion makes eight such calls while clients wait, so the agent runs the launc
 process.
 """
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import io
@@ -24,7 +22,7 @@ from pcsx.system.programs import run_program
 _EXIT_OUTDATED: Final = 103
 _EXIT_NOT_SET: Final = 105
 
-_Launcher = Callable[[str, list[str]], int | None]
+type _Launcher = Callable[[str, list[str]], int | None]
 
 
 class OutdatedValue(ActionFailed):
@@ -107,7 +105,7 @@ def read_virtual_ip() -> str:
     resource = os.environ.get("OCF_RESOURCE_INSTANCE", "").partition(":")[0]
     try:
         text = call_tool("cibadmin", "--query", "--scope=configuration")
-    except (ActionFailed, OSError):
+    except ActionFailed, OSError:
         return ""
     for id in (f"{resource.removesuffix('-server')}-ip", *_find_followers(text, resource)):
         element = rf'(?s)<primitive\b[^>]* id="{re.escape(id)}"[^>]*(?<!/)>.*?</primitive>'
@@ -158,7 +156,7 @@ def _load_launcher(directory: str) -> _Launcher | None:
     module = ModuleType("launcher")
     try:
         SourcelessFileLoader("launcher", f"{directory}/.launcher.pyc").exec_module(module)
-    except (OSError, ImportError):
+    except OSError, ImportError:
         return None
     launcher: _Launcher = module.main
     return launcher

@@ -1,7 +1,5 @@
 """The resources of the recipe `pgsql`: PostgreSQL with the stock agent."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from posixpath import dirname

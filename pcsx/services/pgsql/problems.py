@@ -4,8 +4,6 @@ That agent records the state of replication only in a node attribute, and one of
 gives unsafe advice.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The resources of the recipe `postgresql`: a primary and replicas run by the bundled agent."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import Self

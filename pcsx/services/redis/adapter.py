@@ -1,7 +1,5 @@
 """The state of a Redis or Valkey server. `ocf:pcsx:redis` describes its server the same way."""
 
-from __future__ import annotations
-
 import os
 import re
 from typing import Final

@@ -1,7 +1,5 @@
 """The resources of the recipe `redis`. The password stays in each node's redis.conf."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import Final, Self

@@ -1,13 +1,11 @@
 """Read redis.conf as the server does, also after `CONFIG REWRITE` has quoted its values."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Callable, Iterable
 from typing import Final
 
-Settings = dict[str, list[str]]
+type Settings = dict[str, list[str]]
 """The arguments of the last line of each directive. `_REPEATED` have those of all lines."""
 
 _WORD: Final = re.compile(r""""((?:\\.|[^"\\])*)"|'((?:\\'|[^'])*)'|(\S+)""")

@@ -4,8 +4,6 @@ Storage and database agents are refused (`change/rules/duplicates.py`). These pr
 by earlier releases, and some run without any data, so they only get a warning.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from posixpath import basename
@@ -14,6 +12,7 @@ from typing import Final
 from pcsx.catalog.tables import COMMAND_AGENTS, STATEFUL_TYPES
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.read import agent_of, every_parameter
+lazy from pcsx.cib.resources.duplicable import duplicable_resources
 
 _STATEFUL_PROGRAM: Final = re.compile(
     rf"({STATEFUL_TYPES}|mariadbd|postgres|valkey|mosquitto|gitea|forgejo|vaultwarden|grafana"
@@ -25,7 +24,6 @@ def find_hazards(cib: Cib) -> Iterator[tuple[str, str]]:
     """Yield the id of each such resource, and the warning."""
     if cib.tree.find("configuration//nvpair[@name='requires']") is None:
         return
-    from pcsx.cib.resources.duplicable import duplicable_resources  # slow to load
 
     for id in sorted(duplicable_resources(cib)):
         program = _program_of(cib, id)

@@ -1,7 +1,5 @@
 """Say how to test the configuration of sshd."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

@@ -5,8 +5,6 @@ points it at that node. Nothing depends on a route, so a change of it restarts n
 API delays no start. Further addresses have numbered resources.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from ipaddress import ip_address

@@ -5,8 +5,6 @@ The daemon sets a node attribute on the replicas that are current enough, and on
 constraint ties it to the database, so a failover never waits for it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import Final, Self

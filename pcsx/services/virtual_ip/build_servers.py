@@ -1,7 +1,5 @@
 """A server behind virtual IPs, in one group with them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 

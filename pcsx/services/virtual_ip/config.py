@@ -1,7 +1,5 @@
 """Parse the parameter `via` of `ocf:pcsx:move-address`, for the agent and the recipes."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from typing import NamedTuple

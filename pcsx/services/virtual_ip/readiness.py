@@ -1,7 +1,5 @@
 """Check that a node has an interface for a virtual IP."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

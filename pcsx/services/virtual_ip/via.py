@@ -1,7 +1,5 @@
 """The interface through which a provider's service adds its own choice to the recipes' `via=`."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from functools import cache

@@ -1,7 +1,5 @@
 """The resource of the recipe `vm`: a guest whose definition is stored in the CIB."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import Self

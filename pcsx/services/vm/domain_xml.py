@@ -3,8 +3,6 @@
 The formatting works on the text, so that quotes and namespace prefixes are preserved.
 """
 
-from __future__ import annotations
-
 import html
 import re
 from collections.abc import Callable, Iterator

@@ -1,13 +1,12 @@
 """Refuse a change that turns a guest's disk back to another image, in the shell and `cibadmin`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from pcsx.catalog.vm import VM_AGENT
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import read
 from pcsx.errors import Finding
+lazy from pcsx.services.vm.agent.disks import replaced_images
 
 
 def changed_definitions(base: Cib, new: Cib) -> Iterator[tuple[str, str, str]]:
@@ -26,8 +25,6 @@ def check_images(id: str, old_xml: str, new_xml: str) -> Iterator[Finding]:
     """Yield an error for each disk of the guest *id* whose image *new_xml* replaces."""
     # A file or backup from before a snapshot or block copy has the abandoned image. Booting that
     # loses everything that was written since, and corrupts an overlay that is based on it.
-    from pcsx.services.vm.agent.disks import replaced_images
-
     for old_image, new_image in replaced_images(old_xml, new_xml):
         text = (
             f"{id} would start from {new_image or 'an empty drive'} and lose access to the data "

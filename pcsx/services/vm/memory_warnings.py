@@ -3,8 +3,6 @@
 A guest may not fit on any host, or it may use up the memory that a failover would need.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from datetime import datetime

@@ -3,8 +3,6 @@
 Each check yields an `Unmet` for every requirement that the host does not meet.
 """
 
-from __future__ import annotations
-
 import posixpath
 import re
 import shlex

@@ -3,8 +3,6 @@
 Every command can bring one in: `vm define`, but also `apply`, `config restore` and `undo`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from datetime import datetime
@@ -13,6 +11,11 @@ from pcsx.change.facts import PendingChange
 from pcsx.cib.document import Cib
 from pcsx.errors import Finding
 from pcsx.services.vm.image_rules import changed_definitions, check_images
+lazy from pcsx.pe.read.guest_memory import GUEST_MEMORY
+lazy from pcsx.pe.read.working_set import working_set
+lazy from pcsx.services.ocf.call import ActionFailed
+lazy from pcsx.services.vm.agent.definition import memory_mib
+lazy from pcsx.services.vm.memory_warnings import memory_warnings
 
 
 def check_guests(change: PendingChange) -> Iterator[Finding]:
@@ -25,8 +28,6 @@ def check_guests(change: PendingChange) -> Iterator[Finding]:
         yield from _check_memory(new, wall, id, old_xml, new_xml)
     sizes = "//nvpair[@name='pcsx-memory' or @name='guest-memory']"
     if change.alters_resources and new.tree.xpath(sizes):
-        from pcsx.services.vm.memory_warnings import memory_warnings
-
         for id, text in memory_warnings(base, new, wall):
             yield Finding.warning("reserve", id, text, hint="pcsx status")
 
@@ -35,11 +36,6 @@ def _check_memory(
     cib: Cib, wall: datetime, id: str, old_xml: str, new_xml: str
 ) -> Iterator[Finding]:
     # The restart that applies the definition would stop a healthy guest and leave it stopped.
-    from pcsx.pe.read.guest_memory import GUEST_MEMORY
-    from pcsx.pe.read.working_set import working_set
-    from pcsx.services.ocf.call import ActionFailed
-    from pcsx.services.vm.agent.definition import memory_mib
-
     size_mib = 0
     with suppress(ActionFailed):  # the agent reports an invalid definition
         size_mib = memory_mib(new_xml) if memory_mib(new_xml) > memory_mib(old_xml) else 0

@@ -1,7 +1,5 @@
 """The key `data` of an application: a volume with the directories that follow it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace

@@ -3,14 +3,14 @@
 Every change is reviewed with this module, so the rules are loaded only if there is a volume.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from pcsx.catalog.volume import AGENT, RECORD_PREFIX
 from pcsx.change.facts import PendingChange
 from pcsx.cib.document import Cib
 from pcsx.errors import Finding
+lazy from pcsx.services.volume.configured import find_volumes
+lazy from pcsx.services.volume.review import VolumeReview
 
 _TRACES = (
     f"configuration/resources//primitive[@type='{AGENT.type}']"
@@ -23,8 +23,6 @@ def check_volumes(change: PendingChange) -> Iterable[Finding]:
     if not _concerns_volumes(change):
         return ()
 
-    from pcsx.services.volume.review import VolumeReview
-
     return VolumeReview(change).list_findings()
 
 
@@ -33,8 +31,6 @@ def moves_data(change: PendingChange) -> bool:
     if not _concerns_volumes(change):
         return False
 
-    from pcsx.services.volume.review import VolumeReview
-
     return bool(VolumeReview(change).list_moved())
 
 
@@ -42,8 +38,6 @@ def check_node_rename(cib: Cib, node: str) -> Iterator[Finding]:
     """Refuse to rename the *node* with a volume's only current copy, which goes by its name."""
     if not cib.tree.xpath(_TRACES):
         return
-
-    from pcsx.services.volume.configured import find_volumes
 
     for volume in find_volumes(cib):
         if volume.record and {name.lower() for name in volume.record.current} == {node.lower()}:

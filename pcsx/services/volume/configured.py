@@ -1,7 +1,5 @@
 """Find the volumes in a configuration, their records, and the services that use them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import datetime
 from typing import Final, NamedTuple
@@ -16,6 +14,7 @@ from pcsx.services.volume.integrity import IntegrityRecord, integrity_name, pars
 from pcsx.services.volume.paths import split_directories
 from pcsx.services.volume.record import VolumeRecord, parse_record, record_name
 from pcsx.services.volume.settings import parse_size
+lazy from pcsx.readiness.candidates import Candidates
 
 _MEBIBYTE: Final = 1 << 20
 _GIBIBYTE: Final = 1 << 30
@@ -80,8 +79,6 @@ def read_integrity(cib: Cib, name: str) -> IntegrityRecord:
 
 def find_users(cib: Cib, wall: datetime) -> dict[str, list[str]]:
     """Return the primitives that may use each volume's files, by the volume's primitive."""
-    from pcsx.readiness.candidates import Candidates  # the scheduler is slow to load
-
     candidates = Candidates(cib, wall)
     users: dict[str, list[str]] = {}
     for id, resource in candidates.primitives.items():

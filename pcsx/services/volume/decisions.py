@@ -12,8 +12,6 @@ One invariant keeps the data: **each node in the record's `current` has every ac
 - A copy may have been replaced by an older version of itself. `proof.py` deals with that.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from enum import Enum, auto
 from typing import Final, NamedTuple

@@ -4,8 +4,6 @@ Pacemaker's tools change the configuration without the review that `gate.py` is 
 can also be restored after it. So the source itself waits until it knows that no node has any.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence, Set
 from typing import NamedTuple
 

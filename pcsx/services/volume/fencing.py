@@ -1,7 +1,5 @@
 """Require fencing that works for volumes, and no service on them that may run twice."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from pcsx.change.facts import PendingChange

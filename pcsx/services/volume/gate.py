@@ -5,8 +5,6 @@ agent will need is checked here, while the service is still running. The agent i
 one rule too, for the tools whose changes are not reviewed (`decisions_founding.py`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 

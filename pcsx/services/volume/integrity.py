@@ -3,8 +3,6 @@
 It is separate from the volume's record, because a standby writes to it too.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from types import MappingProxyType

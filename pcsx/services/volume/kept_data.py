@@ -4,8 +4,6 @@ A set is a restored backup, a copy from before a migration, or data that one of 
 A *swap* exchanges a set with the live directories while the program is stopped.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import TypedDict
 

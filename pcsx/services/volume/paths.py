@@ -1,7 +1,5 @@
 """Decide by their names which directories can be on a volume."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import permutations

@@ -1,7 +1,5 @@
 """Explain for which node a volume waits, and how a node without a copy gets one."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from datetime import datetime
 from typing import Final

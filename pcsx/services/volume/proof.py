@@ -10,8 +10,6 @@ differs. One of the two is rebuilt from the other, by checksums. The *counter*, 
 increments inside the volume every second, shows which one is later.
 """
 
-from __future__ import annotations
-
 from enum import Enum, auto
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Check whether a node could hold a copy of a volume, and whether the service could read it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple

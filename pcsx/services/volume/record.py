@@ -5,8 +5,6 @@ copies have every acknowledged write. Each node with a copy also saves the recor
 it can be recovered if the cluster is set up again.
 """
 
-from __future__ import annotations
-
 import json
 from typing import Final, NamedTuple, NotRequired, TypedDict
 

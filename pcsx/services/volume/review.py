@@ -1,7 +1,5 @@
 """The rules for a change that concerns volumes. `change_rules.py` is their entry point."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from functools import cached_property

@@ -1,7 +1,5 @@
 """The parameters of an `ocf:pcsx:volume` resource, and the paths that follow from them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from posixpath import normpath

@@ -1,7 +1,5 @@
 """Estimate the space and the time that it takes to move files onto a volume."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.services.volume.agent.inspection import Content, DirectoryFacts

@@ -1,12 +1,10 @@
 """Choose the node whose data is moved onto a new volume, where no choice could lose anything."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from pcsx.services.volume.agent.inspection import Content
 
-Contents = Mapping[str, Content | None]
+type Contents = Mapping[str, Content | None]
 """What each node has in one directory; None if it does not have the directory."""
 
 

@@ -1,7 +1,5 @@
 """Check on a node that directories can be moved onto a volume, and that it has room for a copy."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Sequence
 from typing import Final

@@ -5,8 +5,6 @@ copies, and would overwrite the standby's at the next connection. So as soon as 
 mark, it disconnects, keeps its version of those blocks, and connects again. The pass then resumes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from enum import Enum, auto
 from typing import Final

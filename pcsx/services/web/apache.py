@@ -1,7 +1,5 @@
 """Read the configuration of Apache, and say how to test it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import field

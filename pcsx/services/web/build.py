@@ -1,7 +1,5 @@
 """The resources of the recipe `web`: Apache behind a virtual IP."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Final

@@ -1,7 +1,5 @@
 """Read the configuration of nginx, and say how to test it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from posixpath import dirname, join

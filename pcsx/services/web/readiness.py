@@ -1,7 +1,5 @@
 """Check that a node could start Apache or nginx."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Read the secrets in the services' environment files, which their output may quote."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path

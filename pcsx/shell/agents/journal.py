@@ -1,7 +1,5 @@
 """Read a resource's journal on a node, without its secrets."""
 
-from __future__ import annotations
-
 import json
 from typing import TypedDict
 

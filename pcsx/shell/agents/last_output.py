@@ -4,8 +4,6 @@ The line is fetched with the caller's rights, and is never part of the status, w
 read than the logs.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable
 from dataclasses import replace

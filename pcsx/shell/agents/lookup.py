@@ -5,27 +5,28 @@ else from running the agent, whose output is cached (`agents/metadata_cache.py`)
 messages match those of `pcs`, because scripts search for them.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os
 from collections.abc import Mapping
 from functools import cached_property
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
+lazy from difflib import get_close_matches
 
 from pcsx.agents.metadata import AdvisedAction, AgentDescription, metadata_from_json, parse_metadata
 from pcsx.agents.names import AgentName, parse_agent
 from pcsx.change.rules.parameters import TARGET_REFUSED, is_systemd_target
 from pcsx.errors import Failed, Finding, PcsxError, Refused, did_you_mean
-from pcsx.shell.agents.metadata_cache import load_cached, store_cached
+from pcsx.shell.agents.metadata_cache import Fingerprint, load_cached, store_cached
 from pcsx.values import RoleName, count_of
-
-if TYPE_CHECKING:
-    from pcsx.agents.find import InstalledAgents
-    from pcsx.shell.agents.metadata_cache import Fingerprint
-    from pcsx.shell.context import CommandContext
+lazy from pcsx.agents.find import InstalledAgents, ocf_root_of
+lazy from pcsx.agents.invoke import Host, metadata_invocation
+lazy from pcsx.agents.outcome import outcome_of
+lazy from pcsx.agents.types import Invocation
+lazy from pcsx.protocol import AgentMetadata as AskMetadata
+lazy from pcsx.shell.context import CommandContext
+lazy from pcsx.tools.local.run_here import run_here
 
 ENVIRONMENT: Final = "PCSX_AGENT_METADATA"
 _PACKAGES: Final = {
@@ -65,9 +66,6 @@ class Agents:
     @cached_property
     def installed(self) -> InstalledAgents:
         """Return the agents that are installed on this machine."""
-        from pcsx.agents.find import InstalledAgents, ocf_root_of
-        from pcsx.agents.invoke import Host
-
         return InstalledAgents(Host(ocf_root=ocf_root_of(os.environ)))
 
     def names(self) -> list[AgentName]:
@@ -116,8 +114,6 @@ class Agents:
             entry = self._metadata_file.get(str(name))
             return None if entry is None else metadata_from_json(name.type, entry)
         if self._run.is_live:
-            from pcsx.protocol import AgentMetadata as AskMetadata
-
             try:
                 return parse_metadata(
                     str(self._run.source.call(AskMetadata(str(name)))["xml"]).encode()
@@ -141,11 +137,6 @@ class Agents:
     def _run_for_metadata(
         self, name: AgentName, fingerprint: Fingerprint | None
     ) -> AgentDescription | None:
-        from pcsx.agents.invoke import metadata_invocation
-        from pcsx.agents.outcome import outcome_of
-        from pcsx.agents.types import Invocation
-        from pcsx.tools.local.run_here import run_here
-
         invocation = metadata_invocation(name, self.installed.host)
         if not isinstance(invocation, Invocation):
             self.load_errors[str(name)] = invocation.reason
@@ -168,8 +159,6 @@ class Agents:
 
     def near(self, text: str) -> str:
         """Return the question "Did you mean …?" with the agent names that are most like *text*."""
-        from difflib import get_close_matches  # slow to load and rarely needed
-
         if ":" in text:
             types = {name.type for name in self.names()}
             similar_types = set(get_close_matches(text.rpartition(":")[2], types))

@@ -3,8 +3,6 @@
 A query has a type (`question`, such as "read a file") and an argument (`about`, such as the path).
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import zlib
@@ -63,5 +61,5 @@ def _run_query(call: Callable[[RunAgent], AgentReply], node: str, question: str,
         if text.startswith(_COMPRESSED):
             return json.loads(zlib.decompress(base64.b64decode(text.removeprefix(_COMPRESSED))))
         return json.loads(text)
-    except (ValueError, zlib.error):
+    except ValueError, zlib.error:
         raise Failed(f"the response for {about} is too long") from None

@@ -4,20 +4,14 @@ An entry is valid while the agent's file has the same path, modification time an
 cannot be read or written, the agent is simply run again.
 """
 
-from __future__ import annotations
-
 import contextlib
-from typing import TYPE_CHECKING
+lazy from pathlib import Path
 
 from pcsx.shell.base import user_dirs
 from pcsx.system.files import write_atomically
+lazy from pcsx.agents.names import AgentName
 
-if TYPE_CHECKING:
-    from pathlib import Path
-
-    from pcsx.agents.names import AgentName
-
-Fingerprint = tuple[str, int, int]
+type Fingerprint = tuple[str, int, int]
 """An agent's file: its path, modification time in ns, and size in bytes."""
 
 

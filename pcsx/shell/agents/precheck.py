@@ -1,7 +1,5 @@
 """Ask the nodes whether they could start resources as a change defines them; nothing is stopped."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from contextlib import suppress
 from typing import Final

@@ -1,26 +1,23 @@
 """Run one agent operation for a command: through the daemon, or locally when working on a file."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+lazy import os
 
 from pcsx.agents.types import Exit, Outcome
 from pcsx.errors import Failed
 from pcsx.tools.local.run_here import run_here
-
-if TYPE_CHECKING:
-    from pcsx.agents.names import AgentName
-    from pcsx.protocol import RunAgent
-    from pcsx.replies import AgentReply
-    from pcsx.shell.context import CommandContext
+lazy from pcsx.agents.find import ocf_root_of
+lazy from pcsx.agents.invoke import Call, Host, fence_invocation, invocation_of
+lazy from pcsx.agents.names import AgentName, parse_agent
+lazy from pcsx.agents.outcome import agent_reply, outcome_of
+lazy from pcsx.protocol import RunAgent
+lazy from pcsx.replies import AgentReply
+lazy from pcsx.shell.context import CommandContext
 
 
 def validate(
     run: CommandContext, name: AgentName, values: dict[str, str], node: str = ""
 ) -> AgentReply:
     """Run the agent's `validate-all` with *values*; return the result in the daemon's format."""
-    from pcsx.protocol import RunAgent
-
     if run.is_read_only:
         raise Failed("no agent is run with --pacemaker, or on a report")
     params = (*sorted(values.items()), ("OCF_CHECK_LEVEL", "10"))
@@ -30,13 +27,6 @@ def validate(
 
 def run_without_daemon(request: RunAgent) -> AgentReply:
     """Run an agent on this machine; return the result in the daemon's format."""
-    import os
-
-    from pcsx.agents.find import ocf_root_of
-    from pcsx.agents.invoke import Call, Host, fence_invocation, invocation_of
-    from pcsx.agents.names import parse_agent
-    from pcsx.agents.outcome import agent_reply, outcome_of
-
     host = Host(ocf_root=ocf_root_of(os.environ))
     task = request.task
     params = request.params

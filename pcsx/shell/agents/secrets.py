@@ -1,20 +1,18 @@
 """Find the parameters that agents declare private (secret), and mask them in displays."""
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Collection
-from typing import TYPE_CHECKING
 
 from pcsx.cib.security.secrets import with_stars
 from pcsx.text.plain_text import one_line
 from pcsx.text.redact import masked
-
-if TYPE_CHECKING:
-    from pcsx.cib.document import Cib
-    from pcsx.pe.transition import Transition
-    from pcsx.shell.context import CommandContext
+lazy from pcsx.agents.names import parse_agent
+lazy from pcsx.cib.document import Cib
+lazy from pcsx.pe.output.masking import mask_transition
+lazy from pcsx.pe.transition import Transition
+lazy from pcsx.shell.agents.lookup import Agents
+lazy from pcsx.shell.context import CommandContext
 
 
 def private_in(
@@ -33,9 +31,6 @@ def private_in(
     }
     if not owners:
         return frozenset(run.private)
-
-    from pcsx.agents.names import parse_agent
-    from pcsx.shell.agents.lookup import Agents
 
     # A primitive that uses a template has the template's agent.
     templates = {template.get("id"): template for template in cib.tree.iter("template")}
@@ -82,7 +77,5 @@ def shown_cib(run: CommandContext, cib: Cib | None = None) -> Cib:
 
 def shown_transition(run: CommandContext, transition: Transition, cib: Cib) -> Transition:
     """Return the *transition* that was computed for *cib*, with its secrets masked."""
-    from pcsx.pe.output.masking import mask_transition
-
     private = private_in(run, cib)
     return mask_transition(transition, lambda name, value: masked(name, value, private))

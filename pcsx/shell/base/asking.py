@@ -1,7 +1,5 @@
 """Ask the user questions at the terminal."""
 
-from __future__ import annotations
-
 import contextlib
 import sys
 
@@ -42,7 +40,7 @@ def line(question: str) -> str | None:
     """Return the answer to *question*, or None after Ctrl-C or Ctrl-D."""
     try:
         return input(question).strip()
-    except (EOFError, KeyboardInterrupt):
+    except EOFError, KeyboardInterrupt:
         print()
         return None
 

@@ -1,7 +1,5 @@
 """The name by which the program was called: `pcsx`, or a tool that it replaces."""
 
-from __future__ import annotations
-
 import sys
 
 

@@ -1,7 +1,5 @@
 """Recognise compressed files and archives, and decompress them without trusting their size."""
 
-from __future__ import annotations
-
 import contextlib
 import io
 import os
@@ -9,6 +7,11 @@ import re
 from collections.abc import Iterator
 from importlib import import_module
 from typing import IO, Final
+lazy import shutil
+lazy import threading
+lazy from lzma import LZMAError
+lazy from subprocess import DEVNULL, PIPE, Popen
+lazy from zlib import error as zlib_error
 
 from pcsx.errors import Failed
 
@@ -92,9 +95,6 @@ def peek(stream: IO[bytes]) -> tuple[bytes, IO[bytes]]:
 @contextlib.contextmanager
 def decompressing(file: IO[bytes], name: str) -> Iterator[IO[bytes]]:
     """Yield the content of *file*, compressed or not; raise `Failed` if it is damaged."""
-    from lzma import LZMAError
-    from zlib import error as zlib_error
-
     try:
         head, file = peek(file)
         module = _module_for(head)
@@ -111,10 +111,6 @@ def decompressing(file: IO[bytes], name: str) -> Iterator[IO[bytes]]:
 @contextlib.contextmanager
 def _running_zstd(file: IO[bytes], name: str) -> Iterator[IO[bytes]]:
     """Yield the output of the program zstd for *file*. Python has a module for it only in 3.14."""
-    import shutil
-    import threading
-    from subprocess import DEVNULL, PIPE, Popen
-
     program = shutil.which(_ZSTD)
     if program is None:
         hint = "Install zstd, or ask for a file that is compressed with gzip or xz."

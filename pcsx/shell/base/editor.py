@@ -4,8 +4,6 @@ If the result has errors, the user can edit it again. The file is created in the
 directory rather than in /tmp, so it also survives a closed terminal.
 """
 
-from __future__ import annotations
-
 import itertools
 import os
 import shlex

@@ -3,16 +3,13 @@
 At run time, this module imports nothing from pcsx, so that the status can be printed quickly.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
+lazy from typing import Final
+
+lazy from pcsx.errors import FindingJson
+lazy from pcsx.shell.base.envelope_model import Envelope
 
 TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from typing import Final
-
-    from pcsx.errors import FindingJson
-    from pcsx.shell.base.envelope_model import Envelope
 
 SCHEMA: Final = "pcsx-result/1"
 

@@ -1,7 +1,5 @@
 """The definition of the object that `--json` prints, from which `man pcsx-json` is generated."""
 
-from __future__ import annotations
-
 from typing import Literal, NotRequired, TypedDict
 
 from pcsx.errors import ErrorJson, FindingJson

@@ -1,7 +1,5 @@
 """Turn an error into the lines that the user sees."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from pcsx.errors import PcsxError, Refused, Severity, clipped

@@ -4,8 +4,6 @@ Text is accepted in the forms that editors save: with a byte-order mark, as UTF-
 line endings.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import stat
@@ -17,6 +15,7 @@ from pcsx.errors import Failed
 from pcsx.shell.base.compression import decompressed, is_packed
 from pcsx.shell.base.keepalived import refuse_keepalived_conf
 from pcsx.text.saved_text import is_utf_16, text_of
+lazy from pcsx.cib.document import MAX_BYTES
 
 _DECLARATION: Final = re.compile(r"^\s*<\?xml[^>]*\?>")
 
@@ -93,8 +92,6 @@ def write_bytes(path: str, data: bytes, *, mode: int = 0o600) -> None:
 
 def xml_of(data: bytes, name: str) -> bytes:
     """Return XML decompressed, and in a form that lxml reads."""
-    from pcsx.cib.document import MAX_BYTES
-
     data = decompressed(data, name, MAX_BYTES + 1)
     _refuse_foreign(data, name)
     if not is_utf_16(data):

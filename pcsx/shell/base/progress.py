@@ -1,7 +1,5 @@
 """The progress line on a terminal: what the command is waiting for, and for how long."""
 
-from __future__ import annotations
-
 import sys
 import threading
 import time

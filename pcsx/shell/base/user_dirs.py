@@ -3,8 +3,6 @@
 They are below `PCSX_STATE`, or else the XDG state directory.
 """
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -3,14 +3,11 @@
 The scheduler is imported lazily, because most commands do not wait.
 """
 
-from __future__ import annotations
-
 from pcsx.shell.core.run import Run
+lazy from pcsx.shell.output.running import nodes_of
 
 
 def nodes_running(run: Run, id: str) -> list[str]:
     """Return the nodes on which the resource *id* runs now."""
-    from pcsx.shell.output.running import nodes_of
-
     run.reread()
     return nodes_of(run.cib(), id)

@@ -7,8 +7,6 @@ whether the work is already done; the daemon's other checks happen only in a rea
 `NodeInfo` returns this node's name, cluster and peers, and works even if the node is stopped.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any, Final
 

@@ -6,11 +6,9 @@ then compared with the existing one. So every command that creates an object wit
 idempotent without code of its own.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pcsx.change.intent import Intent
 from pcsx.cib.changes.equivalence import added, completed, is_like, replaced, unwrapped, without
@@ -21,11 +19,9 @@ from pcsx.shell.agents.secrets import private_names
 from pcsx.shell.core.run import Run
 from pcsx.shell.preview import change
 from pcsx.shell.sources.memory import MemorySource
-
-if TYPE_CHECKING:
-    from pcsx.cib.document import Cib
-    from pcsx.protocol import ReplyT, Request
-    from pcsx.shell.sources.source import Source
+lazy from pcsx.cib.document import Cib
+lazy from pcsx.protocol import Request
+lazy from pcsx.shell.sources.source import Source
 
 CLONED: Final = "already-cloned"
 RECIPIENT: Final = "recipient-exists"
@@ -42,7 +38,7 @@ class IdempotentSource(MemorySource):
         self.live = real.live
         self._real = real
 
-    def call(self, request: Request[ReplyT], timeout_s: float | None = None) -> ReplyT:
+    def call[ReplyT](self, request: Request[ReplyT], timeout_s: float | None = None) -> ReplyT:
         """Send the request to the real source."""
         return self._real.call(request, timeout_s)
 

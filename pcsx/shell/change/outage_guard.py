@@ -1,19 +1,20 @@
 """Guard an operation that is more than one edit, or that stops a node, as a whole."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from dataclasses import replace
 from functools import reduce
-from typing import TYPE_CHECKING
 
 from pcsx.cib.document import Cib
 from pcsx.errors import PcsxError
 from pcsx.shell.core.run import Run
-
-if TYPE_CHECKING:
-    from pcsx.change.impact.planner import PlannedOperation
-    from pcsx.change.impact.rehearsal import Place
+lazy from pcsx.change.impact.findings import FindingRules
+lazy from pcsx.change.impact.guard import check_operation
+lazy from pcsx.change.impact.planner import PlannedOperation
+lazy from pcsx.change.impact.rehearsal import Place
+lazy from pcsx.cib.changes.patch import merge
+lazy from pcsx.cib.edit.nodes import without_core_node
+lazy from pcsx.review import Review
+lazy from pcsx.shell.core.review_facts import pending_change
 
 
 def guard_operation(
@@ -25,12 +26,6 @@ def guard_operation(
     restarts: Iterable[Place] = (),
 ) -> None:
     """Print the warnings about *operation*, or raise `Refused`. See also `FindingRules`."""
-    from pcsx.change.impact.findings import FindingRules
-    from pcsx.change.impact.guard import check_operation
-    from pcsx.cib.changes.patch import merge
-    from pcsx.review import Review
-    from pcsx.shell.core.review_facts import pending_change
-
     if not run.is_live:  # a dry run on a file lists the actions instead
         return
     base = run.cib()
@@ -61,9 +56,6 @@ def guard_departure(
     is_removed: bool = False,
 ) -> None:
     """Guard the stop, the fencing or the removal of *nodes*."""
-    from pcsx.change.impact.planner import PlannedOperation
-    from pcsx.cib.edit.nodes import without_core_node
-
     try:
         cib = run.cib()
     except PcsxError as error:  # a node must be able to stop, however broken the cluster is

@@ -4,8 +4,6 @@ Such a command changes nothing in the configuration. Without this, the earlier t
 maintenance that the administrator has just extended, or has asked for without a limit.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 from pcsx.cib.changes.history import ChangeHistory

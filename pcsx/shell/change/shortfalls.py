@@ -4,13 +4,11 @@
 the command named or changed, and nodes that should be empty. `waiting.py` does the waiting.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from datetime import datetime
 from functools import cached_property
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pcsx.cib.document import Cib, canonical
 from pcsx.cib.edit import read
@@ -29,9 +27,7 @@ from pcsx.shell.output.running import active_nodes, primitives_of, running_on
 from pcsx.shell.preview.placement import settled
 from pcsx.status.guest_status import describe_migration, migration_objects, next_commands
 from pcsx.values import parse_bool
-
-if TYPE_CHECKING:
-    from pcsx.change.impact.verification import Scope
+lazy from pcsx.change.impact.verification import Scope, find_scope
 
 _RESOURCE_ATTRIBUTES: Final = ("rsc", "with-rsc", "first", "then")
 """The attributes by which a constraint names resources."""
@@ -85,8 +81,6 @@ class Shortfalls:
     @cached_property
     def scope(self) -> Scope | None:
         """What the command affects, or None for everything. This takes two simulations."""
-        from pcsx.change.impact.verification import find_scope
-
         wanted = self._wanted
         named = self._expand_to_primitives([*self._names, *(e.id for e in wanted.expectations)])
         if named or bare(self._before).digest != bare(self._after).digest:

@@ -1,7 +1,5 @@
 """Read from the status why a resource cannot start, according to the nodes' readiness checks."""
 
-from __future__ import annotations
-
 from pcsx.common.readiness_model import RemarkKind
 from pcsx.common.status_model import DaemonFacts
 from pcsx.readiness.decoding import decode_facts

@@ -6,15 +6,13 @@ has been overwritten meanwhile. An administrator who sets the same value would n
 anything, so temporary changes use the equivalent spellings below, which no other command writes.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager, contextmanager, suppress
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import Final
 
 from pcsx.cib.changes.written_settings import (
     WrittenSetting,
@@ -24,10 +22,9 @@ from pcsx.cib.changes.written_settings import (
 )
 from pcsx.errors import Conflict, NoCluster, NoQuorum, NotAuthorised, PcsxError, Refused
 from pcsx.protocol import Confirm
-
-if TYPE_CHECKING:
-    from pcsx.cib.document import Cib
-    from pcsx.shell.core.run import Run
+lazy from pcsx.cib.document import Cib
+lazy from pcsx.shell.change.waiting import wait_only_for_affected
+lazy from pcsx.shell.core.run import Run
 
 STOPPED: Final = "STOPPED"
 STANDBY: Final = "ON"
@@ -37,8 +34,6 @@ RETRY_TIMEOUT_S: Final = 60.0
 """The time limit for things that normally take seconds, such as an election or a health check."""
 POLL_INTERVAL_S: Final = 0.5
 
-T = TypeVar("T")
-
 
 @contextmanager
 def temporary_change(run: Run, edit: Callable[[Cib], Cib], limit_s: float) -> Iterator[None]:
@@ -46,8 +41,6 @@ def temporary_change(run: Run, edit: Callable[[Cib], Cib], limit_s: float) -> It
 
     Neither commit is guarded, so the caller first passes the whole operation to `outage_guard.py`.
     """
-    from pcsx.shell.change.waiting import wait_only_for_affected
-
     if run.drop_option("confirmed"):  # undoing the revert would make the change permanent
         run.warn("--confirmed has no effect, because this command reverts its own changes.")
     settings: list[WrittenSetting] = []
@@ -67,7 +60,7 @@ def temporary_change(run: Run, edit: Callable[[Cib], Cib], limit_s: float) -> It
             try:
                 if run.change(recorded_edit, undo_s=limit_s + MARGIN_S):
                     change_name = f"{run.cib().version.admin_epoch}.{run.cib().version.epoch}"
-            except (Refused, Conflict, NotAuthorised):
+            except Refused, Conflict, NotAuthorised:
                 settings.clear()  # nothing was committed; after any other error, that is unknown
                 raise
             if not run.verification:
@@ -111,13 +104,13 @@ def commit_step(
     return retry(attempt)
 
 
-def retry(call: Callable[[], T], limit_s: float = RETRY_TIMEOUT_S) -> T:
+def retry[T](call: Callable[[], T], limit_s: float = RETRY_TIMEOUT_S) -> T:
     """Return the result of *call*, retrying after conflicts or while daemon or quorum are down."""
     until_s: float | None = None
     while True:
         try:
             return call()
-        except (Conflict, NoCluster, NoQuorum):
+        except Conflict, NoCluster, NoQuorum:
             until_s = until_s or time.monotonic() + limit_s
             if time.monotonic() >= until_s:
                 raise

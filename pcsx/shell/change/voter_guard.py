@@ -3,8 +3,6 @@
 This is no error, because replacing a node or the witness passes through that state.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 
 from pcsx.cib.document import Cib
@@ -14,6 +12,8 @@ from pcsx.replies import VoterSummary
 from pcsx.shell.context import CommandContext
 from pcsx.text.listing import listed
 from pcsx.values import parse_bool, parse_count
+lazy from pcsx.cib.nodes.fencing import devices_of
+lazy from pcsx.cib.resources.duplicable import read_declarations
 
 
 def guard_voters(
@@ -72,9 +72,6 @@ def _votes_after_change(node: VoterSummary, settings: Mapping[str, str]) -> int 
 
 def _describe_loss(cib: Cib) -> str:
     """Return what stops working if the cluster of *cib* has only two voters, or ""."""
-    from pcsx.cib.nodes.fencing import devices_of
-    from pcsx.cib.resources.duplicable import read_declarations
-
     options = cluster_options(cib)
     if not options.fencing_enabled:
         runs_alone = options.unsafe_two_node and options.no_quorum_policy is QuorumPolicy.IGNORE

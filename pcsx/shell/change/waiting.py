@@ -1,7 +1,5 @@
 """`--wait`: wait until the affected resources are in the state that the command asked for."""
 
-from __future__ import annotations
-
 import time
 from contextlib import nullcontext
 from dataclasses import replace

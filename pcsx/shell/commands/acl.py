@@ -1,7 +1,5 @@
 """`pcsx acl`: access control lists, which say who may read or change the configuration."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from pcsx.change.intent import Intent
@@ -15,6 +13,7 @@ from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 from pcsx.system.acting_user import groups_of
+lazy from pcsx.shell.output.others import acl_lines, acl_object
 
 command = CommandGroup(
     "acl",
@@ -42,8 +41,6 @@ def config(run: Run, words: list[str]) -> None:
     Example:
         pcsx acl config
     """
-    from pcsx.shell.output.others import acl_lines, acl_object
-
     enabled = cluster_options(run.cib()).enable_acl
     run.give(acl_object(run.cib(), enabled=enabled))
     run.print("\n".join(acl_lines(run.cib(), enabled=enabled)))

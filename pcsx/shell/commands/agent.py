@@ -1,7 +1,5 @@
 """`pcsx agent`: list, describe and validate agents of resources and fence devices."""
 
-from __future__ import annotations
-
 from pcsx.change.intent import Intent
 from pcsx.shell.commands.resource import agents, debug
 from pcsx.shell.core.run import Run

@@ -1,7 +1,5 @@
 """`pcsx alert`: programs that the cluster runs on events, and their recipients."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from pcsx.change.intent import Intent
@@ -12,6 +10,11 @@ from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 from pcsx.text.redact import masked
+lazy from pcsx.cib.objects.document import Document
+lazy from pcsx.protocol import TestAlert
+lazy from pcsx.shell.agents.secrets import shown_cib
+lazy from pcsx.shell.output.exports import alerts_as
+lazy from pcsx.shell.output.others import alert_lines, alert_objects
 
 command = CommandGroup(
     "alert",
@@ -43,16 +46,11 @@ def config(run: Run, words: list[str]) -> None:
     Example:
         pcsx alert config
     """
-    from pcsx.shell.agents.secrets import shown_cib
-    from pcsx.shell.output.others import alert_lines, alert_objects
-
     cib = shown_cib(run)
     run.give(alert_objects(cib))
     if run.output_format == "text":
         run.print("\n".join(alert_lines(cib)))
         return
-    from pcsx.cib.objects.document import Document
-    from pcsx.shell.output.exports import alerts_as
 
     alerts = Document(cib).alerts
     if run.output_format == "cmd":
@@ -143,8 +141,6 @@ def test(run: Run, words: list[str]) -> None:
     Example:
         pcsx alert test mail fencing
     """
-    from pcsx.protocol import TestAlert
-
     run.live_only("it runs a program on a node")
     names, options = args.leading_and_pairs(words)
     if not 1 <= len(names) <= 2 or set(options) - {"node"}:

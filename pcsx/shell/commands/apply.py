@@ -1,11 +1,9 @@
 """`pcsx apply`: change the configuration to match a file, and show the changes first."""
 
-from __future__ import annotations
-
 import re
 import sys
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pcsx.change.intent import Intent
 from pcsx.change.preserve import with_meta_kept
@@ -20,10 +18,11 @@ from pcsx.shell.crm.workspace import Workspace
 from pcsx.shell.editing import formats
 from pcsx.shell.editing.session import Session, read_file, refuse_to_empty
 from pcsx.text.listing import listed
-
-if TYPE_CHECKING:
-    from pcsx.shell.core.run import Run
-    from pcsx.shell.services.recipes.from_file import FileChange
+lazy from pcsx.shell.agents.secrets import private_names
+lazy from pcsx.shell.core.run import Run
+lazy from pcsx.shell.crm.reading import read
+lazy from pcsx.shell.preview import change
+lazy from pcsx.shell.services.recipes.from_file import FileChange
 
 OPERATOR_META: Final = ("target-role", "is-managed", "maintenance")
 """Meta attributes that operators set manually. They are kept unless the file sets them."""
@@ -89,8 +88,6 @@ def _read_services(run: Run, session: Session, path: str, text: str) -> FileChan
     if not (requested == "toml" if requested else _is_toml(path, text)):
         return None
 
-    from pcsx.shell.services.recipes.from_file import FileChange
-
     # Each run dates its revision, so of two at once, the slower one must start again.
     run.take({"idempotent": True})
     return FileChange(run, session, text, Path(path).parent)
@@ -150,8 +147,6 @@ def _defined_names(run: Run, text: str) -> set[str]:
     form = formats.format_of(text, run.option("format"))
     session = formats.scratch_session(run)
     if form == "crm":
-        from pcsx.shell.crm.reading import read
-
         return {definition.name for definition in read(text, session.find_agent)}
     formats.load(session, text, way="push", format=form)
     return set(session.workspace.names())
@@ -164,8 +159,6 @@ def _confirm(run: Run, session: Session) -> bool:
     )
     if not is_interactive:
         return True
-    from pcsx.shell.agents.secrets import private_names
-    from pcsx.shell.preview import change
 
     new = session.document()
     lines = change.difference(session.base, new, private_names(run, session.base, new)).lines

@@ -3,8 +3,6 @@
 booth itself grants tickets to sites, and passes its decisions to the cluster with `crm_ticket`.
 """
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 from typing import Final
@@ -24,6 +22,10 @@ from pcsx.shell.core.words import CommandGroup
 from pcsx.shell.foreign import unsupported
 from pcsx.shell.foreign.booth_conf import BoothConf, peer_findings, ticket_findings
 from pcsx.system.files import write_atomically
+lazy from pcsx.cib.resources.required_stops import without_ticket
+lazy from pcsx.cib.resources.stop_time import stop_rules_of
+lazy from pcsx.shell.change.idempotence import IdempotentSource
+lazy from pcsx.shell.commands.resource.create import create as create_resource
 
 command = CommandGroup(
     "booth",
@@ -213,9 +215,6 @@ def add_ticket(run: Run, words: list[str]) -> None:
 
 def _choose_acquire_after_s(run: Run, ticket: str) -> int:
     """Return how long a site may need to stop the services of *ticket* after it has expired."""
-    from pcsx.cib.resources.required_stops import without_ticket
-    from pcsx.cib.resources.stop_time import stop_rules_of
-
     try:
         cib = run.cib()
     except PcsxError:  # an arbitrator has no cluster
@@ -272,9 +271,6 @@ def create(run: Run, words: list[str]) -> None:
     Example:
         pcsx booth create ip 192.0.2.1
     """
-    from pcsx.shell.change.idempotence import IdempotentSource
-    from pcsx.shell.commands.resource.create import create as create_resource
-
     conf = str(_paths(run)[0])
     name = run.option("name", "booth")
     _read_conf(run)

@@ -1,7 +1,5 @@
 """`pcsx cib`: shadow configurations, which are edited offline and committed as one change."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from pathlib import Path
 
@@ -12,6 +10,10 @@ from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 from pcsx.shell.sources import shadows
+lazy from pcsx.cib.changes.patch import merge
+lazy from pcsx.shell.agents.secrets import private_names
+lazy from pcsx.shell.preview import change
+lazy from pcsx.shell.sources.file import FileSource
 
 command = CommandGroup(
     "cib",
@@ -116,9 +118,6 @@ def diff(run: Run, words: list[str]) -> None:
     Example:
         pcsx cib diff plan
     """
-    from pcsx.shell.agents.secrets import private_names
-    from pcsx.shell.preview import change
-
     base, current = shadows.read(_shadow_name(run, words))
     difference = change.difference(base, current, private_names(run, base, current))
     run.give(difference.to_json())
@@ -138,8 +137,6 @@ def commit(run: Run, words: list[str]) -> None:
     Example:
         pcsx cib commit plan --confirmed 5m
     """
-    from pcsx.cib.changes.patch import merge
-
     name = _shadow_name(run, words)
     base, current = shadows.read(name)
     has_changed = run.change(lambda cib: merge(base, current, cib), origin=Origin.XML)
@@ -190,8 +187,6 @@ def import_(run: Run, words: list[str]) -> None:
     Example:
         pcsx cib import work.xml plan
     """
-    from pcsx.shell.sources.file import FileSource
-
     run.bypass_shadow()
     name = words[1] if len(words) == 2 else Path(words[0]).stem
     _refuse_existing(run, name)

@@ -1,7 +1,5 @@
 """`pcsx client`: accepted for compatibility with pcs. pcsx needs no login to its daemon."""
 
-from __future__ import annotations
-
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import IGNORED, CommandGroup
 from pcsx.shell.foreign.unsupported import report_no_op

@@ -4,8 +4,6 @@
 cluster.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, nullcontext
 from typing import Final
@@ -38,6 +36,8 @@ from pcsx.shell.procedures.leaving import (
 from pcsx.shell.procedures.lock import one_disruption_at_a_time
 from pcsx.shell.procedures.setup import connect, input_ended
 from pcsx.system.polling import poll
+lazy from pcsx.shell.commands.status import cluster
+lazy from pcsx.shell.services.databases.release import find_databases
 
 STOP_S: Final = 3600.0
 NODE_TIMEOUT_S: Final = 20.0
@@ -232,8 +232,6 @@ def destroy(run: Run, words: list[str]) -> None:
 
 
 def _warn_of_data(run: Run) -> None:
-    from pcsx.shell.services.databases.release import find_databases
-
     try:
         cib = run.source.cib()
     except PcsxError:  # this node is stopped
@@ -313,8 +311,6 @@ def info(run: Run, words: list[str]) -> None:
 
 def status(run: Run, words: list[str]) -> None:
     """Run `cluster status`; its help text is in `cluster.level`."""
-    from pcsx.shell.commands.status import cluster
-
     if words:
         raise args.misused("pcsx cluster status")
     cluster(run, words)

@@ -1,7 +1,5 @@
 """`pcsx compat`: symlinks that let scripts call pcsx as pcs, crm or one of Pacemaker's tools."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 from collections.abc import Iterator

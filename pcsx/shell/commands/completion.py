@@ -1,17 +1,13 @@
 """`pcsx completion`: scripts that complete commands of pcsx in bash, zsh and fish."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 import click
 
 from pcsx.change.intent import Intent
 from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.words import Command
-
-if TYPE_CHECKING:
-    from pcsx.shell.core.run import Run
+lazy from pcsx.shell.completion.reply import replies
+lazy from pcsx.shell.completion.scripts import SHELLS, script
+lazy from pcsx.shell.core.run import Run
 
 
 def completion(run: Run, words: list[str]) -> None:
@@ -26,9 +22,6 @@ def completion(run: Run, words: list[str]) -> None:
     Example: enable completion permanently in fish
         pcsx completion fish > /etc/fish/completions/pcsx.fish
     """
-    from pcsx.shell.completion.reply import replies
-    from pcsx.shell.completion.scripts import SHELLS, script
-
     root = click.get_current_context().find_root().command
     assert isinstance(root, click.Group)
     if words[:1] == ["reply"]:

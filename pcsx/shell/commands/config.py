@@ -1,10 +1,8 @@
 """`pcsx config`: show, save, load, convert and draw the whole configuration."""
 
-from __future__ import annotations
-
 import json
 import sys
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pcsx.change.intent import Intent, Origin
 from pcsx.errors import Failed
@@ -12,9 +10,39 @@ from pcsx.shell.commands.confirm import keep
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
-
-if TYPE_CHECKING:
-    from pcsx.cib.document import Cib
+lazy from pcsx.cib.document import Cib
+lazy from pcsx.cib.edit import levels, properties, read
+lazy from pcsx.cib.editable import unseal
+lazy from pcsx.cib.objects.document import Document
+lazy from pcsx.cib.objects.resources import PrimitiveDefinition, Template
+lazy from pcsx.cib.sections import with_configuration
+lazy from pcsx.shell.agents.secrets import shown_cib
+lazy from pcsx.shell.commands.diff import compare, state_of
+lazy from pcsx.shell.commands.history import list_changes
+lazy from pcsx.shell.editing import formats
+lazy from pcsx.shell.editing.formats import (
+    commands,
+    draw,
+    format_of,
+    omitted_sections,
+    write,
+    write_output,
+)
+lazy from pcsx.shell.editing.session import Session, read_file
+lazy from pcsx.shell.history.backup import (
+    ENDING,
+    archive_path,
+    pack_backup,
+    read_archive,
+    unpack_backup,
+)
+lazy from pcsx.shell.history.lasting import without_temporary_changes
+lazy from pcsx.shell.output.constraints import TITLES, constraints_object, kind_lines
+lazy from pcsx.shell.output.defaults import defaults_lines
+lazy from pcsx.shell.output.levels import level_lines
+lazy from pcsx.shell.output.others import alert_lines, alert_objects, tag_lines
+lazy from pcsx.shell.output.pairs import indented
+lazy from pcsx.shell.output.resources import resource_lines, resources_object
 
 command = CommandGroup(
     "config",
@@ -46,21 +74,8 @@ def show(run: Run, words: list[str]) -> None:
     Example:
         pcsx -f cib.xml config show
     """
-    from pcsx.cib.edit import levels, properties, read
-    from pcsx.cib.objects.document import Document
-    from pcsx.cib.objects.resources import PrimitiveDefinition, Template
-    from pcsx.shell.agents.secrets import shown_cib
-    from pcsx.shell.output.constraints import TITLES, constraints_object, kind_lines
-    from pcsx.shell.output.defaults import defaults_lines
-    from pcsx.shell.output.levels import level_lines
-    from pcsx.shell.output.others import alert_lines, alert_objects, tag_lines
-    from pcsx.shell.output.pairs import indented
-    from pcsx.shell.output.resources import resource_lines, resources_object
-
     cib = shown_cib(run)
     if run.output_format == "cmd":
-        from pcsx.shell.editing.formats import commands
-
         run.print("\n".join(commands(cib)))
         return
 
@@ -106,8 +121,6 @@ def show(run: Run, words: list[str]) -> None:
 
 
 def _indent_defaults(lines: list[Any]) -> list[str]:
-    from pcsx.shell.output.pairs import indented
-
     return indented(lines or ["No defaults set"])
 
 
@@ -127,10 +140,6 @@ def save(run: Run, words: list[str]) -> None:
     Example:
         pcsx config save web.crm
     """
-    from pcsx.shell.editing.formats import write, write_output
-    from pcsx.shell.editing.session import Session
-    from pcsx.shell.history.lasting import without_temporary_changes
-
     form = _format_to_write(run, words[0])
     wanted = None
     if words[1:]:
@@ -143,8 +152,6 @@ def save(run: Run, words: list[str]) -> None:
 
 
 def _format_to_write(run: Run, path: str) -> str:
-    from pcsx.shell.editing.formats import format_of
-
     extension = path.rpartition(".")[2]
     return format_of(
         "", run.option("format") or (extension if extension in ("xml", "json") else "crm")
@@ -152,8 +159,6 @@ def _format_to_write(run: Run, path: str) -> str:
 
 
 def _warn_left_out(run: Run, cib: Cib, form: str) -> None:
-    from pcsx.shell.editing.formats import omitted_sections
-
     for section in omitted_sections(cib, form):
         run.warn(
             f"omitted {section}, which cannot be exported as commands",
@@ -181,9 +186,6 @@ def load(run: Run, words: list[str]) -> None:
     Example:
         pcsx config load web.crm --dry-run
     """
-    from pcsx.shell.editing import formats
-    from pcsx.shell.editing.session import Session, read_file
-
     text = read_file(words[0])
     way = "replace" if run.flag("replace") or run.flag("push") else "update"
     session = Session(run)
@@ -200,8 +202,6 @@ def diff(run: Run, words: list[str]) -> None:
     Example:
         pcsx config diff web.xml live
     """
-    from pcsx.shell.commands.diff import compare
-
     compare(run, words)
 
 
@@ -220,9 +220,6 @@ def convert(run: Run, words: list[str]) -> None:
     Example:
         pcsx config convert cib.xml --format json
     """
-    from pcsx.shell.editing import formats
-    from pcsx.shell.editing.session import read_file
-
     text = read_file(words[0])
     if not text.strip():
         raise Failed(f"{'standard input' if words[0] == '-' else words[0]} is empty")
@@ -243,9 +240,6 @@ def graph(run: Run, words: list[str]) -> None:
     Example:
         pcsx config graph web.svg
     """
-    from pcsx.cib.editable import unseal
-    from pcsx.shell.editing.formats import draw
-
     draw(run, unseal(run.cib()), words)
 
 
@@ -259,8 +253,6 @@ def backup(run: Run, words: list[str]) -> None:
     Example:
         pcsx config backup before
     """
-
-    from pcsx.shell.history.backup import ENDING, pack_backup
 
     data = pack_backup(run)
     if not words:
@@ -293,8 +285,6 @@ def restore(run: Run, words: list[str]) -> None:
     Example:
         pcsx config restore before.tar.bz2 --dry-run
     """
-    from pcsx.shell.history.backup import archive_path, read_archive, unpack_backup
-
     if run.flag("local"):
         raise Failed(
             "--local is not supported, because all nodes have the same configuration",
@@ -306,8 +296,6 @@ def restore(run: Run, words: list[str]) -> None:
 
 def _restore(run: Run, past: Cib) -> None:
     """Replace the configuration with *past*, whose errors count only as warnings."""
-    from pcsx.cib.sections import with_configuration
-
     run.treat_as_import()
     run.change(lambda base: with_configuration(base, past), origin=Origin.XML)
 
@@ -337,8 +325,6 @@ def list_checkpoints(run: Run, words: list[str]) -> None:
     Example:
         pcsx config checkpoint list
     """
-    from pcsx.shell.commands.history import list_changes
-
     list_changes(run, [])
 
 
@@ -358,9 +344,6 @@ def view_checkpoint(run: Run, words: list[str]) -> None:
     Example:
         pcsx config checkpoint view 17
     """
-    from pcsx.shell.agents.secrets import shown_cib
-    from pcsx.shell.editing.formats import write
-
     cib = _read_checkpoint(run, words[0])
     form = _format_to_write(run, "")
     run.print(write(shown_cib(run, cib), form).rstrip("\n"))
@@ -374,8 +357,6 @@ def diff_checkpoints(run: Run, words: list[str]) -> None:
     Example:
         pcsx config checkpoint diff 17 live
     """
-    from pcsx.shell.commands.diff import compare
-
     compare(run, words)
 
 
@@ -391,7 +372,4 @@ def restore_checkpoint(run: Run, words: list[str]) -> None:
 
 
 def _read_checkpoint(run: Run, word: str) -> Cib:
-    from pcsx.shell.commands.diff import state_of
-    from pcsx.shell.history.lasting import without_temporary_changes
-
     return without_temporary_changes(run, state_of(run, word))

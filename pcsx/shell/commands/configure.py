@@ -5,10 +5,8 @@ commits them together at the end, or at a `commit` line. If a line is refused, n
 On a terminal, it opens the interactive shell. The subcommands are in `editing/level.py`.
 """
 
-from __future__ import annotations
-
 import sys
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import click
 
@@ -16,9 +14,7 @@ from pcsx.change.intent import Intent
 from pcsx.shell.core.words import GLOBAL, Command, split
 from pcsx.shell.crm.synopsis import DEFINITIONS
 from pcsx.shell.editing.level import COMMAND_OF, SUBCOMMANDS, ConfigureLevel, normalize
-
-if TYPE_CHECKING:
-    from pcsx.shell.core.run import Run
+lazy from pcsx.shell.core.run import Run
 
 INTENT = Intent.CONFIG
 

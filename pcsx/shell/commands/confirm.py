@@ -1,17 +1,13 @@
 """`pcsx confirm`: the older name of `pcsx config keep`."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from pcsx.change.intent import Intent
 from pcsx.cib.security.subject import DAEMON
 from pcsx.errors import Failed, FailureCause
 from pcsx.shell.core.words import top_level_command
 from pcsx.shell.history.changes import history_of
-
-if TYPE_CHECKING:
-    from pcsx.shell.core.run import Run
+lazy from pcsx.cib.edit.read import node_names
+lazy from pcsx.protocol import Changes, Confirm
+lazy from pcsx.shell.core.run import Run
 
 
 def keep(run: Run, words: list[str]) -> None:
@@ -25,9 +21,6 @@ def keep(run: Run, words: list[str]) -> None:
         pcsx --confirmed 5m node standby n2
         pcsx config keep
     """
-    from pcsx.cib.edit.read import node_names
-    from pcsx.protocol import Confirm
-
     run.live_only("pcsx config keep")
     if words and words[0] in node_names(run.cib()):
         raise Failed(
@@ -57,8 +50,6 @@ def _require_kept(run: Run, name: str) -> None:
 
     Without a name, raise if the cluster has rolled back a change since a user last made one.
     """
-    from pcsx.protocol import Changes
-
     history = history_of(run)
     change_name = history.find(name).name if name else ""
     if change_name in run.source.call(Changes())["trials"]:

@@ -1,10 +1,9 @@
 """`pcsx corosync`: serve programs that were built for Corosync."""
 
-from __future__ import annotations
-
 import click
 
 from pcsx.shell.core.run import Run
+lazy from pcsx.corosync.bridge import serve
 
 
 @click.command("corosync", context_settings={"help_option_names": ["-h", "--help"]})
@@ -24,8 +23,6 @@ def command(allow: tuple[str, ...]) -> None:
     Example:
         pcsx corosync --allow hacluster
     """
-    from pcsx.corosync.bridge import serve
-
     run: Run = click.get_current_context().obj
     run.live_only("it applies to the running cluster")
     if run.acts("provide Corosync's APIs"):

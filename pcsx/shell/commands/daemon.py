@@ -1,7 +1,5 @@
 """`pcsx daemon`: run the cluster daemon in the foreground, importing its code only on use."""
 
-from __future__ import annotations
-
 from importlib import import_module
 
 import click

@@ -1,22 +1,22 @@
 """`pcsx demo`: run a cluster on loopback, kill a node, and show the failover."""
 
-from __future__ import annotations
-
 import contextlib
 import signal
 import sys
 import time
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
 from pcsx.errors import Failed, Finding, PcsxError, Refused, Usage
 from pcsx.protocol import PROFILES
 from pcsx.shell.core.run import Run
-
-if TYPE_CHECKING:
-    from pcsx.shell.demo.play import DemoRun
+lazy from pcsx.shell.commands.web import require_aiohttp
+lazy from pcsx.shell.demo import kept
+lazy from pcsx.shell.demo import kept as after
+lazy from pcsx.shell.demo.kept import program_name
+lazy from pcsx.shell.demo.play import DemoOptions, DemoRun
 
 MAX_NODES = 9
 
@@ -66,7 +66,6 @@ def command(
     if words:
         _run_subcommand(words)
         return
-    from pcsx.shell.demo.play import DemoOptions, DemoRun
 
     findings = []
     if not 3 <= nodes <= MAX_NODES:
@@ -78,8 +77,6 @@ def command(
     if findings:
         raise Refused(findings)
     if web:
-        from pcsx.shell.commands.web import require_aiohttp
-
         require_aiohttp()
 
     run: Run = click.get_current_context().obj
@@ -114,8 +111,6 @@ def command(
 
     out = sys.stderr if as_json else sys.stdout
     if is_kept:
-        from pcsx.shell.demo import kept as after
-
         after.save_nodes(demo.nodes)
     if is_kept or not as_json:
         socket = demo.nodes.nodes[0].socket if is_kept else ""
@@ -124,8 +119,6 @@ def command(
 
 def _refuse_if_running() -> None:
     """Raise an error if a demo from `--keep` is running, since commands can reach only one."""
-    from pcsx.shell.demo import kept
-
     with contextlib.suppress(Failed):
         if any(node.is_running for node in kept.load_nodes().nodes):
             text = "an earlier demo is still running"
@@ -154,8 +147,6 @@ def _wait_for_interrupt(play: DemoRun) -> None:
 
 def _next_steps(node: str, socket: str) -> Iterator[str]:
     """Yield the commands to try next. *node* runs the service; *socket* is set with `--keep`."""
-    from pcsx.shell.demo.kept import program_name
-
     pcsx = program_name()
     yield ""
     if socket:
@@ -177,8 +168,6 @@ def _next_steps(node: str, socket: str) -> Iterator[str]:
 
 def _run_subcommand(words: tuple[str, ...]) -> None:
     """Run the subcommand *words* on the demo that `--keep` left running."""
-    from pcsx.shell.demo import kept
-
     run: Run = click.get_current_context().obj
     nodes = kept.load_nodes()
     match words:

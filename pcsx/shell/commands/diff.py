@@ -1,31 +1,26 @@
 """`pcsx diff`: what differs between two states of the configuration."""
 
-from __future__ import annotations
-
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from pcsx.change.intent import Intent
 from pcsx.shell.core import args
 from pcsx.shell.core.words import top_level_command
 from pcsx.shell.history.changes import history_of
 from pcsx.shell.sources import shadows
-
-if TYPE_CHECKING:
-    from pcsx.cib.document import Cib
-    from pcsx.shell.core.run import Run
+lazy from pcsx.cib.changes.patch import rebase
+lazy from pcsx.cib.document import Cib
+lazy from pcsx.shell.agents.secrets import private_names
+lazy from pcsx.shell.core.run import Run
+lazy from pcsx.shell.editing import formats
+lazy from pcsx.shell.editing.session import read_file
+lazy from pcsx.shell.preview import change
 
 
 def state_of(run: Run, word: str) -> Cib:
     """Return the configuration that *word* names: a file, a shadow, `live`, or a past version."""
-    from pcsx.cib.document import Cib
-
     if word in ("", shadows.LIVE):
         return run.cib()
     if Path(word).is_file():
-        from pcsx.shell.editing import formats
-        from pcsx.shell.editing.session import read_file
-
         text = read_file(word)
         format = formats.format_of(text)
         loaded = formats.read(run, text, format)
@@ -42,10 +37,6 @@ def compare(run: Run, words: list[str]) -> None:
     An argument is a file, a shadow configuration, `live`, or the number of a change (the state
     after it).
     """
-    from pcsx.cib.changes.patch import rebase
-    from pcsx.shell.agents.secrets import private_names
-    from pcsx.shell.preview import change
-
     if len(words) > 2:
         raise args.misused(run.usage)
 

@@ -3,8 +3,6 @@
 The record is only informational. Tickets decide which site may run a resource.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from pathlib import Path
@@ -14,6 +12,7 @@ from pcsx.change.intent import Intent
 from pcsx.errors import Failed
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
+lazy from pcsx.shell.commands.status import status as of_cluster
 
 command = CommandGroup(
     "dr",
@@ -127,8 +126,6 @@ def status(run: Run, words: list[str]) -> None:
     Example:
         pcsx dr status
     """
-    from pcsx.shell.commands.status import status as of_cluster
-
     _, _, nodes = _read(run)
     run.print("--- Local cluster - Primary site ---" if not run.as_json else "")
     of_cluster(run, [])

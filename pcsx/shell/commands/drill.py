@@ -1,13 +1,10 @@
 """`pcsx drill`: test on the live cluster that each service survives a move or a fenced node."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 from contextlib import suppress
 from datetime import UTC, datetime
 from functools import partial
-from typing import TYPE_CHECKING
 
 from pcsx.change.intent import Intent
 from pcsx.errors import Failed, PcsxError, Severity, unknown
@@ -15,11 +12,15 @@ from pcsx.shell.base.asking import yes
 from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import Command
-
-if TYPE_CHECKING:
-    from pcsx.shell.procedures.drill import DrillRow
-    from pcsx.shell.procedures.drill_plan import DrillPlan
-    from pcsx.shell.procedures.session import ProcedureSession
+lazy from pcsx.cib.edit import tree
+lazy from pcsx.cib.edit.procedures import with_failed_drill, with_last_drill, with_move_results
+lazy from pcsx.common.problem_kinds import LOCAL_DATA
+lazy from pcsx.shell.change.temporary import interruptible
+lazy from pcsx.shell.nodes.readiness import check_start_readiness
+lazy from pcsx.shell.procedures.drill import Drill, DrillRow
+lazy from pcsx.shell.procedures.drill_plan import FENCE, DrillPlan, plan_drill
+lazy from pcsx.shell.procedures.session import ProcedureSession, timestamp
+lazy from pcsx.text.listing import listed
 
 
 def drill(run: Run, words: list[str]) -> None:
@@ -42,12 +43,6 @@ def drill(run: Run, words: list[str]) -> None:
     Example: run unattended, from a timer or in CI
         pcsx drill website --yes --json
     """
-    from pcsx.cib.edit.procedures import with_failed_drill, with_last_drill, with_move_results
-    from pcsx.shell.change.temporary import interruptible
-    from pcsx.shell.nodes.readiness import check_start_readiness
-    from pcsx.shell.procedures.drill import Drill
-    from pcsx.shell.procedures.session import ProcedureSession, timestamp
-
     if run.option("node") and (words or not run.flag("fence")):
         raise wrong_words("--node requires --fence, and cannot be combined with a service name")
 
@@ -103,8 +98,6 @@ def drill(run: Run, words: list[str]) -> None:
 
 
 def _plan(session: ProcedureSession, named: Sequence[str]) -> DrillPlan:
-    from pcsx.shell.procedures.drill_plan import plan_drill
-
     run = session.run
     me = session.me
     fenced = _nodes_to_fence(session) if run.flag("fence") else []
@@ -153,9 +146,6 @@ def _warn_of_local_data(
     session: ProcedureSession, plan: DrillPlan, result: dict[str, object]
 ) -> bool:
     """Warn of the services that *plan* moves away from their data; return whether there are any."""
-    from pcsx.cib.edit import tree
-    from pcsx.common.problem_kinds import LOCAL_DATA
-
     cib = session.cib()
     moved: set[str] = set()
     for service in {id for step in plan.steps for id in step.services}:
@@ -187,9 +177,6 @@ def _confirm(run: Run) -> None:
 
 def _scope(plan: DrillPlan) -> str:
     """Return a summary of what the drill tested."""
-    from pcsx.shell.procedures.drill_plan import FENCE
-    from pcsx.text.listing import listed
-
     moved = {id: None for step in plan.steps if step.action != FENCE for id in step.services}
     fenced = [step.node for step in plan.steps if step.action == FENCE]
     parts = (("moves", [*moved]), ("fencing", fenced))
@@ -215,7 +202,7 @@ def _show_outages(run: Run, rows: Sequence[DrillRow]) -> None:
     widths = [max(map(len, column)) for column in zip(*table, strict=True)]
     if rows:
         for line in table:
-            run.print("  ".join(map(str.ljust, line, widths)).rstrip())
+            run.print("  ".join(map(str.ljust, line, widths, strict=False)).rstrip())
 
 
 command = Command(

@@ -1,7 +1,5 @@
 """`pcsx explain`: look up an error code or a cluster term."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.change.intent import Intent

@@ -1,7 +1,5 @@
 """`pcsx group`: process groups. All members see the same messages in the same order."""
 
-from __future__ import annotations
-
 import json
 from base64 import b64encode
 
@@ -9,6 +7,8 @@ from pcsx.change.intent import Intent
 from pcsx.replies import ClientProcess
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
+lazy from pcsx.client import Group, payload_of
+lazy from pcsx.protocol import GroupList
 
 command = CommandGroup(
     "group",
@@ -36,8 +36,6 @@ def show(run: Run, words: list[str]) -> None:
     Example:
         pcsx group list
     """
-    from pcsx.protocol import GroupList
-
     run.live_only("it queries the cluster")
     groups = run.source.call(GroupList())["groups"]
     run.give(groups)
@@ -59,8 +57,6 @@ def send(run: Run, words: list[str]) -> None:
     Example:
         pcsx group send builders "release 12 is out"
     """
-    from pcsx.client import Group, payload_of
-
     run.live_only("it queries the cluster")
     if not run.acts(f"send a message to {words[0]}"):
         return
@@ -85,8 +81,6 @@ def watch(run: Run, words: list[str]) -> None:
     Example:
         pcsx group watch builders
     """
-    from pcsx.client import Group, payload_of
-
     run.live_only("it queries the cluster")
     if not run.acts(f"join the group {words[0]}"):
         return

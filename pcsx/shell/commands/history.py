@@ -1,21 +1,22 @@
 """`pcsx history`: events in the cluster, and changes of the configuration with their authors."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 from datetime import datetime
-from typing import TYPE_CHECKING
 
 from pcsx.change.intent import Intent
 from pcsx.cib.pacemaker.of_pacemaker import pacemaker_version
 from pcsx.errors import Conflict, Failed, Refused
 from pcsx.shell.core.words import top_level_command
 from pcsx.shell.history.changes import format_record, history_of, option_names, to_json
-
-if TYPE_CHECKING:
-    from pcsx.cib.changes.history import ChangeHistory, Record
-    from pcsx.shell.core.run import Run
+lazy from pcsx.cib.changes.history import ChangeHistory, Record
+lazy from pcsx.cib.changes.patch import rebase
+lazy from pcsx.shell.agents.secrets import private_names
+lazy from pcsx.shell.core.run import Run
+lazy from pcsx.shell.history.timeline import parse_since, timeline
+lazy from pcsx.shell.pacemaker.detection import find_pacemaker
+lazy from pcsx.shell.pacemaker.history import pacemaker_timeline
+lazy from pcsx.shell.preview import change
 
 
 def list_changes(run: Run, words: list[str]) -> None:
@@ -71,10 +72,6 @@ def _show_change(run: Run, history: ChangeHistory, record: Record) -> None:
 
 def _show_timeline(run: Run, history: ChangeHistory, since: str, about: str) -> None:
     """Print the events of the timeline, newest first."""
-    from pcsx.shell.history.timeline import parse_since, timeline
-    from pcsx.shell.pacemaker.detection import find_pacemaker
-    from pcsx.shell.pacemaker.history import pacemaker_timeline
-
     start_time = parse_since(since, datetime.now().astimezone()) if since else None
     # A file that pcsx has edited keeps the history of those edits.
     if not history.newest(1) and (cluster := find_pacemaker(run)):
@@ -109,14 +106,10 @@ def _limit(run: Run) -> int | None:
 
 def _difference_lines(run: Run, history: ChangeHistory, record: Record) -> Sequence[str]:
     """Return what *record* changed, in crm syntax if the previous state can be rebuilt."""
-    from pcsx.cib.changes.patch import rebase
-    from pcsx.shell.agents.secrets import private_names
-    from pcsx.shell.preview import change
-
     try:
         after = history.at(run.cib(), record.change.version)
         before = rebase(after, record.patch.inverse())
-    except (Conflict, Failed, Refused):
+    except Conflict, Failed, Refused:
         return record.patch.summary(option_names(run))
     return change.difference(before, after, private_names(run, before, after)).lines
 

@@ -1,7 +1,5 @@
 """`pcsx host`: pcs's host authentication commands. pcsx nodes authenticate with cluster keys."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.change.intent import Intent

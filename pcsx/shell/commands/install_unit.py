@@ -1,7 +1,5 @@
 """`pcsx install-unit`: install what a distribution package would, such as the systemd units."""
 
-from __future__ import annotations
-
 import atexit
 import os
 import shlex

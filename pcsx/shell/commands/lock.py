@@ -1,7 +1,5 @@
 """`pcsx lock`: cluster-wide exclusive locks with fencing tokens."""
 
-from __future__ import annotations
-
 import os
 import signal
 import sys
@@ -11,6 +9,9 @@ from pcsx.change.intent import Intent
 from pcsx.errors import Failed, NoQuorum
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
+lazy from pcsx.client import Lock
+lazy from pcsx.protocol import GetStatus, LockList
+lazy from pcsx.shell.locked_command import run_locked
 
 command = CommandGroup(
     "lock",
@@ -39,8 +40,6 @@ def show(run: Run, words: list[str]) -> None:
     Example:
         pcsx lock list
     """
-    from pcsx.protocol import LockList
-
     run.live_only("it queries the cluster")
     locks = run.source.call(LockList())["locks"]
     run.give(locks)
@@ -61,8 +60,6 @@ def acquire(run: Run, words: list[str]) -> None:
     Example:
         pcsx lock acquire backup --wait=10
     """
-    from pcsx.client import Lock
-
     run.live_only("it queries the cluster")
     if not run.acts(f"hold the lock {words[0]}"):
         return
@@ -81,8 +78,6 @@ def release(run: Run, words: list[str]) -> None:
     Example:
         pcsx lock release backup
     """
-    from pcsx.protocol import GetStatus, LockList
-
     run.live_only("it queries the cluster")
     locks = run.source.call(LockList())["locks"]
     me = run.source.call(GetStatus())["cluster"]["me"]
@@ -122,9 +117,6 @@ def hold(run: Run, words: list[str]) -> None:
     Example:
         pcsx lock run backup -- /usr/local/bin/backup
     """
-    from pcsx.client import Lock
-    from pcsx.shell.locked_command import run_locked
-
     run.live_only("it queries the cluster")
     if not run.acts(f"hold the lock {words[0]}"):
         return

@@ -1,28 +1,29 @@
 """`pcsx logs`: a resource's journal and its agent's output, from the nodes where it ran."""
 
-from __future__ import annotations
-
 import time
-from typing import TYPE_CHECKING
 
 from pcsx.change.intent import Intent
-from pcsx.errors import Failed, NoCluster, PcsxError
+from pcsx.errors import Failed, NoCluster, PcsxError, did_you_mean
 from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.words import top_level_command
-
-if TYPE_CHECKING:
-    from pcsx.cib.document import Cib
-    from pcsx.pe.model import Primitive
-    from pcsx.shell.agents.journal import ServiceJournal
-    from pcsx.shell.commands.resource.trace import NodeOperation
-    from pcsx.shell.core.run import Run
+lazy from pcsx.cib.document import Cib
+lazy from pcsx.cib.elements import RESOURCES
+lazy from pcsx.pe.model import Primitive
+lazy from pcsx.shell.agents.journal import ServiceJournal, read_journals
+lazy from pcsx.shell.agents.machine_facts import facts_of
+lazy from pcsx.shell.commands.resource.trace import (
+    NodeOperation,
+    add_causes,
+    record_lines,
+    resource_operations,
+)
+lazy from pcsx.shell.core.run import Run
+lazy from pcsx.shell.output.running import nodes_of, primitives_of, read_now
+lazy from pcsx.shell.services.app.following import follow_logs
 
 
 def show_logs(run: Run, words: list[str]) -> None:
     """Print the journals and the failed operations of the resource in *words*."""
-    from pcsx.shell.commands.resource.trace import add_causes, record_lines, resource_operations
-    from pcsx.shell.output.running import primitives_of, read_now
-
     run.live_only("it queries the nodes")
     resource = words[0]
     node = (words[1:] or [""])[0]
@@ -59,17 +60,12 @@ def show_logs(run: Run, words: list[str]) -> None:
         run.print(line)
 
     if run.flag("follow"):
-        from pcsx.shell.services.app.following import follow_logs
-
         follow_logs(run, primitives.values(), node, began_s)
     if not journals and not operations:
         run.print(f"There are no logs for {resource}. To see why, run: pcsx why {resource}")
 
 
 def _unknown_resource_error(cib: Cib, resource: str) -> Failed:
-    from pcsx.cib.elements import RESOURCES
-    from pcsx.errors import did_you_mean
-
     ids = [element.get("id", "") for element in cib.tree.iter(*RESOURCES)]
     hint = did_you_mean([resource], ids) or "To see the daemon's own log, run: journalctl -u pcsx"
     return Failed(f"resource '{resource}' does not exist", hint)
@@ -77,8 +73,6 @@ def _unknown_resource_error(cib: Cib, resource: str) -> Failed:
 
 def _nodes_where_it_ran(cib: Cib, id: str, operations: list[NodeOperation]) -> list[str]:
     """Return the nodes on which *id* is running, was started or has failed."""
-    from pcsx.shell.output.running import nodes_of
-
     started = {
         state.get("uname", "")
         for state in cib.tree.iterfind("status/node_state")
@@ -91,9 +85,6 @@ def _nodes_where_it_ran(cib: Cib, id: str, operations: list[NodeOperation]) -> l
 
 def _read_journals(run: Run, primitive: Primitive, node: str) -> list[ServiceJournal]:
     """Return the last journal lines of *primitive* on *node*; warn if they cannot be read."""
-    from pcsx.shell.agents.journal import read_journals
-    from pcsx.shell.agents.machine_facts import facts_of
-
     try:
         return read_journals(run, primitive, node, facts_of(node))
     except NoCluster:

@@ -1,7 +1,5 @@
 """`pcsx maintenance`: suspend the management of the whole cluster, a node or a resource."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from pcsx.change.intent import Intent

@@ -1,11 +1,8 @@
 """`pcsx metrics`: the state of the cluster in the text format of Prometheus."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
@@ -13,10 +10,14 @@ from pcsx.change.intent import Intent
 from pcsx.errors import Failed, NoCluster
 from pcsx.shell.core.words import Command
 from pcsx.system.files import write_atomically
-
-if TYPE_CHECKING:
-    from pcsx.shell.core.run import Run
-    from pcsx.shell.web.incidents import IncidentJson
+lazy from pcsx.cib.document import Cib
+lazy from pcsx.protocol import FenceHistory, GetStatus, QuorumInfo, RingStats
+lazy from pcsx.shell.core.run import Run
+lazy from pcsx.shell.monitor.ha_cluster_metrics import ha_cluster_metrics
+lazy from pcsx.shell.monitor.metrics import metrics as pcsx_metrics
+lazy from pcsx.shell.monitor.metrics_server import serve
+lazy from pcsx.shell.web.incidents import IncidentJson
+lazy from pcsx.status.build import status_object
 
 
 def metrics(run: Run, words: list[str]) -> None:
@@ -40,8 +41,6 @@ def metrics(run: Run, words: list[str]) -> None:
     listen = run.option("listen")
     checks = run.option("checks")
     if listen or checks:
-        from pcsx.shell.monitor.metrics_server import serve
-
         run.live_only(f"--{'listen' if listen else 'checks'} requires a running cluster")
         serve(listen, lambda failovers: collect_metrics(run, failovers), run.print, checks)
         return
@@ -62,12 +61,6 @@ def _write(path: Path, text: str) -> None:
 
 def collect_metrics(run: Run, failovers: Sequence[IncidentJson] = ()) -> str:
     """Return all current metrics. *failovers* are the latest, newest first."""
-    from pcsx.cib.document import Cib
-    from pcsx.protocol import FenceHistory, GetStatus, QuorumInfo, RingStats
-    from pcsx.shell.monitor.ha_cluster_metrics import ha_cluster_metrics
-    from pcsx.shell.monitor.metrics import metrics as pcsx_metrics
-    from pcsx.status.build import status_object
-
     now = datetime.now(UTC)
     if not run.is_live:
         value, work = status_object(run.cib(), None, now)

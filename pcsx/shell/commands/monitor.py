@@ -1,19 +1,20 @@
 """`pcsx monitor`: a live screen of the cluster's state."""
 
-from __future__ import annotations
-
 import sys
-from typing import TYPE_CHECKING
+lazy from contextlib import suppress
+lazy from datetime import UTC, datetime, timedelta
 
 import click
 
 from pcsx.change.intent import Intent
 from pcsx.errors import Failed, PcsxError
 from pcsx.shell.core.words import Command
-
-if TYPE_CHECKING:
-    from pcsx.common.status_model import Status
-    from pcsx.shell.core.run import Run
+lazy from pcsx.common.status_model import Status
+lazy from pcsx.shell.core.run import Run
+lazy from pcsx.shell.history.changes import history_of
+lazy from pcsx.shell.history.timeline import timeline
+lazy from pcsx.shell.monitor.monitor import Monitor
+lazy from pcsx.shell.monitor.state import read_state
 
 
 def monitor(run: Run, words: list[str]) -> None:
@@ -27,9 +28,6 @@ def monitor(run: Run, words: list[str]) -> None:
     Example:
         pcsx monitor
     """
-    from pcsx.shell.monitor.monitor import Monitor
-    from pcsx.shell.monitor.state import read_state
-
     if not sys.stdin.isatty() or not sys.stdout.isatty():
         raise Failed("the live view requires a terminal", "In scripts, use: pcsx status --json")
 
@@ -47,12 +45,6 @@ def monitor(run: Run, words: list[str]) -> None:
 
 def _recent_events(run: Run) -> list[str]:
     """Return the events of the last hour, so that the screen does not begin empty."""
-    from contextlib import suppress
-    from datetime import UTC, datetime, timedelta
-
-    from pcsx.shell.history.changes import history_of
-    from pcsx.shell.history.timeline import timeline
-
     with suppress(PcsxError):
         entries = timeline(run, history_of(run), datetime.now(UTC) - timedelta(hours=1))
         return [f"{entry.at.astimezone():%H:%M:%S} {entry.text}" for entry in entries]

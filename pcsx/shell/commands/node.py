@@ -1,7 +1,5 @@
 """`pcsx node`: standby, maintenance, attributes and capacities of nodes."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Mapping
 
@@ -20,6 +18,14 @@ from pcsx.shell.core.words import CommandGroup
 from pcsx.shell.nodes.transient import clear_overrides
 from pcsx.shell.pacemaker.dialect import acts_as_crm
 from pcsx.shell.procedures import migrations, rolling_commands
+lazy from pcsx.change.impact.planner import PlannedOperation
+lazy from pcsx.shell.agents.secrets import shown_cib
+lazy from pcsx.shell.change.outage_guard import guard_operation
+lazy from pcsx.shell.output.nodes import attribute_commands, nodes_object
+lazy from pcsx.shell.output.running import running_on
+lazy from pcsx.shell.procedures.evacuation import evacuated, keep_standby
+lazy from pcsx.shell.procedures.lock import one_disruption_at_a_time
+lazy from pcsx.shell.procedures.rollback import verified
 
 command = CommandGroup(
     "node",
@@ -63,8 +69,6 @@ def attribute(run: Run, words: list[str]) -> None:
     if len(words) < 2:
         form = run.output_format
         if form == "text":
-            from pcsx.shell.agents.secrets import shown_cib
-
             _print_text(run, words, nodes.attributes(shown_cib(run)), "Node Attributes")
         else:
             _print_formatted(run, words, form, "attribute")
@@ -112,9 +116,6 @@ def _no_such_node(name: str) -> Failed:
 
 def _print_formatted(run: Run, words: list[str], form: str, verb: str) -> None:
     """Print the nodes as the JSON of pcs, or as the commands *verb* that set their values."""
-    from pcsx.shell.agents.secrets import shown_cib
-    from pcsx.shell.output.nodes import attribute_commands, nodes_object
-
     if words and words[0] not in read.node_names(run.cib()):
         raise _no_such_node(words[0])
     configured = Document(shown_cib(run)).nodes
@@ -214,13 +215,6 @@ def drain(run: Run, words: list[str]) -> None:
     Example: let the node run resources again
         pcsx node unstandby n1
     """
-    from pcsx.change.impact.planner import PlannedOperation
-    from pcsx.shell.change.outage_guard import guard_operation
-    from pcsx.shell.output.running import running_on
-    from pcsx.shell.procedures.evacuation import evacuated, keep_standby
-    from pcsx.shell.procedures.lock import one_disruption_at_a_time
-    from pcsx.shell.procedures.rollback import verified
-
     run.live_only("it waits for the cluster", previews=True)
     names = list(dict.fromkeys(words))
     run.mark_no_change()

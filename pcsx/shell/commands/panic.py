@@ -1,7 +1,5 @@
 """`pcsx panic`: run by a crash kernel, so that the other nodes fence this machine at once."""
 
-from __future__ import annotations
-
 from importlib import import_module
 
 import click

@@ -1,7 +1,5 @@
 """`pcsx pcsd`: pcs's commands for its daemon pcsd, which pcsx does not have."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.change.intent import Intent

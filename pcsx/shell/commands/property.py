@@ -1,7 +1,5 @@
 """`pcsx property`: options of the whole cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from datetime import UTC, datetime
 from typing import Final
@@ -20,6 +18,10 @@ from pcsx.errors import Finding, did_you_mean
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import IGNORED, CommandGroup
+lazy from pcsx.shell.agents.secrets import shown_cib
+lazy from pcsx.shell.change.repeated_changes import retime_repeated
+lazy from pcsx.shell.output.exports import descriptions_json, properties_commands
+lazy from pcsx.shell.output.properties import properties_json
 
 command = CommandGroup(
     "property",
@@ -57,8 +59,6 @@ def config(run: Run, words: list[str]) -> None:
     Example:
         pcsx property config maintenance-mode
     """
-    from pcsx.shell.agents.secrets import shown_cib
-
     cib = shown_cib(run)
     configured = properties.properties(cib, datetime.now(UTC))
     values = dict(configured)
@@ -74,13 +74,9 @@ def config(run: Run, words: list[str]) -> None:
         values = {name: values[key_of(name)] for name in words if key_of(name) in values}
     run.give(dict(sorted(values.items())))
     if run.option("output-format") == "json":
-        from pcsx.shell.output.properties import properties_json
-
         run.print(properties_json(cib))
         return
     if run.output_format == "cmd":
-        from pcsx.shell.output.exports import properties_commands
-
         run.print(properties_commands({k: v for k, v in values.items() if k not in _READ_ONLY}))
         return
     lines = [f" {name}: {value}" for name, value in sorted(values.items())]
@@ -133,8 +129,6 @@ def unset(run: Run, words: list[str]) -> None:
 def _set_properties(run: Run, values: Mapping[str, str]) -> None:
     run.judge(_check_properties(values, run.cib(), idempotent=run.flag("idempotent")))
     if mode := values.get("maintenance-mode"):
-        from pcsx.shell.change.repeated_changes import retime_repeated
-
         retime_repeated(run, lambda cib: properties.set_properties(cib, {"maintenance-mode": mode}))
     if run.flag("idempotent"):
         current = {key_of(name): value for name, value in properties.properties(run.cib()).items()}
@@ -172,8 +166,6 @@ def describe(run: Run, words: list[str]) -> None:
         ]
     )
     if run.output_format == "json":
-        from pcsx.shell.output.exports import descriptions_json
-
         run.print(descriptions_json(described, _READ_ONLY))
         return
     for option in described:

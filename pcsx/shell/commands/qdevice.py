@@ -1,7 +1,5 @@
 """`pcsx qdevice`: pcs's commands for the host of a quorum device. pcsx has witnesses instead."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.change.intent import Intent

@@ -4,8 +4,6 @@ A witness is a voter outside the cluster. A *takeover wait* is the delay before 
 the resources of a lost node that was not fenced.
 """
 
-from __future__ import annotations
-
 import sys
 
 from pcsx.change.intent import Intent
@@ -18,6 +16,18 @@ from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 from pcsx.shell.foreign import unsupported
 from pcsx.shell.nodes import lone_node
+lazy from pcsx.protocol import (
+    QuorumExpect,
+    QuorumInfo,
+    QuorumUnblock,
+    QuorumUpdate,
+    WitnessAdd,
+    WitnessSet,
+)
+lazy from pcsx.shell.change.dry_run import is_repeated
+lazy from pcsx.shell.change.voter_guard import guard_voters
+lazy from pcsx.shell.commands.cluster import config as file
+lazy from pcsx.tools.local.corosync_quorumtool import state_now
 
 command = CommandGroup(
     "quorum",
@@ -32,8 +42,6 @@ command = CommandGroup(
 
 
 def _quorum_info(run: Run, *lost: str) -> QuorumReply:
-    from pcsx.protocol import QuorumInfo
-
     run.live_only("it queries the cluster")
     return run.source.call(QuorumInfo(lost))
 
@@ -49,8 +57,6 @@ def status(run: Run, words: list[str]) -> None:
     info = _quorum_info(run)
     run.give({name: value for name, value in info.items() if name != "sentences"})
     if is_called("pcs"):
-        from pcsx.tools.local.corosync_quorumtool import state_now
-
         run.print(state_now("parsable"))
         return
 
@@ -173,9 +179,6 @@ def update(run: Run, words: list[str]) -> None:
         pcsx quorum update failure_timeout=30s
         pcsx quorum update last_man_standing=1 last_man_standing_window=5000
     """
-    from pcsx.protocol import QuorumUpdate
-    from pcsx.shell.change.voter_guard import guard_voters
-
     run.live_only("it changes the quorum of the running cluster")
     pairs = tuple(sorted(args.pairs(words).items()))
     guard_voters(run, options=pairs)
@@ -196,9 +199,6 @@ def expected_votes(run: Run, words: list[str]) -> None:
     Example:
         pcsx quorum expected-votes 3
     """
-    from pcsx.protocol import QuorumExpect
-    from pcsx.shell.change.voter_guard import guard_voters
-
     if len(words) != 1 or not words[0].isdecimal() or not int(words[0]):
         raise args.misused(run.usage)
     run.live_only("it changes the quorum of the running cluster")
@@ -226,8 +226,6 @@ def unblock(run: Run, words: list[str]) -> None:
     Example:
         pcsx quorum unblock --force
     """
-    from pcsx.protocol import QuorumUnblock
-
     run.live_only("it applies to the running cluster")
     if not run.force and not sys.stdin.isatty():
         raise Failed(
@@ -279,8 +277,6 @@ def witness_add(run: Run, words: list[str]) -> None:
     Example:
         pcsx quorum witness add afrgc2lc...
     """
-    from pcsx.protocol import WitnessAdd
-
     if words[:1] == ["model"] or any("=" in word for word in words):
         raise Failed(
             "adding a witness requires its token",
@@ -301,10 +297,6 @@ def witness_remove(run: Run, words: list[str]) -> None:
     Example:
         pcsx quorum witness remove
     """
-    from pcsx.protocol import WitnessSet
-    from pcsx.shell.change.dry_run import is_repeated
-    from pcsx.shell.change.voter_guard import guard_voters
-
     run.live_only("it changes the quorum of the running cluster")
     if is_repeated(run, WitnessSet()):
         return
@@ -373,8 +365,6 @@ def device_add(run: Run, words: list[str]) -> None:
     Example:
         pcsx quorum device add afrgc2lc...
     """
-    from pcsx.shell.commands.cluster import config as file
-
     if run.option("corosync_conf"):
         return file.add_device(run, words)
     return witness_add(run, words)
@@ -388,8 +378,6 @@ def device_remove(run: Run, words: list[str]) -> None:
     Example:
         pcsx quorum device remove
     """
-    from pcsx.shell.commands.cluster import config as file
-
     if run.option("corosync_conf"):
         return file.remove_device(run, words)
     return witness_remove(run, words)

@@ -1,7 +1,5 @@
 """`pcsx ra`: crm's commands for resource agents."""
 
-from __future__ import annotations
-
 from pcsx.agents.names import AgentName
 from pcsx.change.intent import Intent
 from pcsx.shell.agents.lookup import Agents

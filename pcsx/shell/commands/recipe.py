@@ -3,8 +3,6 @@
 `shell/services/recipes/` defines what a recipe is, and has the steps of a run.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 import click
@@ -17,6 +15,12 @@ from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 from pcsx.shell.services.recipes.catalog import RECIPES, recipe_named
 from pcsx.shell.services.recipes.recipe import Recipe, Site
+lazy from pcsx.apps.configured import ResourceIndex
+lazy from pcsx.shell.agents.machine_facts import local_facts
+lazy from pcsx.shell.crm.printing import show as show_in_crm_syntax
+lazy from pcsx.shell.services.databases.release import DatabaseRelease
+lazy from pcsx.shell.services.recipes import from_words
+lazy from pcsx.shell.services.recipes.survey import NodeSurvey
 
 _PLAN: Final = {"plan": "Show what would be done, without changing anything."}
 
@@ -90,18 +94,13 @@ def show(run: Run, words: list[str]) -> None:
 
 def _preview(run: Run, recipe: Recipe[RecipeSpec], texts: Texts) -> str:
     """Return in crm syntax what *recipe* builds, if this machine stands in for the nodes."""
-    from pcsx.apps.configured import ResourceIndex
-    from pcsx.shell.agents.machine_facts import local_facts
-    from pcsx.shell.crm.printing import show
-    from pcsx.shell.services.recipes.survey import NodeSurvey
-
     site = Site(ResourceIndex.from_elements([]), [local_facts()])
     spec = NodeSurvey(recipe, site).resolve(recipe.spec_type.parse_texts(texts))
     run.judge(site.findings)
 
     configured = ResourceIndex.from_elements(spec.build_all())
     configured.generate_ids()
-    return show(configured.root)
+    return show_in_crm_syntax(configured.root)
 
 
 @command.verb("app", usage="[ID] [VALUE=TEXT]...", intent=Intent.CONFIG, options=_PLAN)
@@ -152,8 +151,6 @@ def run_recipe(run: Run, words: list[str]) -> None:
     Example:
         pcsx recipe run web id=shop ip=192.0.2.80
     """
-    from pcsx.shell.services.recipes import from_words
-
     if run.flag("plan"):
         run.take({"dry-run": True})
     recipe = recipe_named(words[0])
@@ -183,6 +180,4 @@ def release(run: Run, words: list[str]) -> None:
     Example:
         pcsx recipe release db
     """
-    from pcsx.shell.services.databases.release import DatabaseRelease
-
     DatabaseRelease(run, words[0]).carry_out()

@@ -1,7 +1,5 @@
 """`pcsx redo`: repeat a change that was undone."""
 
-from __future__ import annotations
-
 from pcsx.shell.commands.undo import undo_or_redo
 from pcsx.shell.core.words import top_level_command
 

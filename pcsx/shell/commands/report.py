@@ -1,7 +1,5 @@
 """`pcsx report`: collect everything needed for troubleshooting in one archive, without secrets."""
 
-from __future__ import annotations
-
 import io
 import json
 import os
@@ -32,6 +30,13 @@ from pcsx.shell.core.words import Command
 from pcsx.system.programs import run_program
 from pcsx.text.patterns import BadPattern, compiled
 from pcsx.text.redact import redacted, without_values
+lazy from pcsx import __version__
+lazy from pcsx.cib.editable import unseal
+lazy from pcsx.shell.crm.printing import show
+lazy from pcsx.shell.history.changes import format_record, history_of
+lazy from pcsx.shell.monitor.state import read_state
+lazy from pcsx.shell.output.status import signs, status_lines
+lazy from pcsx.status.build import running_lines
 
 SUFFIX: Final = ".tar.gz"
 JOURNAL_TIMEOUT_S: Final = 60
@@ -130,25 +135,16 @@ def _report_parts(run: Run) -> Iterator[tuple[str, Callable[[], str]]]:
 
 
 def _configuration(run: Run) -> str:
-    from pcsx.cib.editable import unseal
-    from pcsx.shell.crm.printing import show
-
     return show(unseal(run.cib()), masked=True, private=run.private, brief=True)
 
 
 def _status(run: Run) -> str:
-    from pcsx.shell.monitor.state import read_state
-    from pcsx.shell.output.status import signs, status_lines
-    from pcsx.status.build import running_lines
-
     value, work = read_state(run)
     lines = status_lines(value, running_lines(work, hide_inactive=False), full=True, signs=signs())
     return "\n".join(lines) + "\n"
 
 
 def _changes(run: Run) -> str:
-    from pcsx.shell.history.changes import format_record, history_of
-
     return "".join(f"{format_record(record)}\n" for record in history_of(run).newest())
 
 
@@ -177,8 +173,6 @@ def _log(run: Run) -> str:
 
 
 def _readme(run: Run, parts: dict[str, str], missing: list[str]) -> str:
-    from pcsx import __version__
-
     lines = [
         f"pcsx {__version__}, {time.strftime('%Y-%m-%dT%H:%M:%S%z')}, {os.uname().nodename}",
         "Passwords, and parameters that an agent marks as private, are hidden in all files.",

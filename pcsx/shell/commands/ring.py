@@ -4,12 +4,11 @@ The daemon has two processes: the *heart* exchanges heartbeats, and the *brain* 
 else. A *view* is a numbered membership, and *doubt* is how far a node distrusts its own timing.
 """
 
-from __future__ import annotations
-
 from pcsx.change.intent import Intent
 from pcsx.replies import LinkStats, TransportStats
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
+lazy from pcsx.protocol import GetStatus, RingStats, RingStatus
 
 command = CommandGroup(
     "ring",
@@ -25,8 +24,6 @@ command = CommandGroup(
 
 def _read_stats(run: Run) -> tuple[TransportStats, dict[str, str]]:
     """Return the counters of the heart process, and the node names by id."""
-    from pcsx.protocol import GetStatus, RingStats
-
     run.live_only("it queries the cluster")
     names = {str(node["id"]): node["name"] for node in run.source.call(GetStatus())["nodes"]}
     return run.source.call(RingStats())["stats"], names
@@ -42,8 +39,6 @@ def status(run: Run, words: list[str]) -> None:
     Example:
         pcsx ring status
     """
-    from pcsx.protocol import GetStatus, RingStatus
-
     stats, names = _read_stats(run)
     cluster = run.source.call(GetStatus())["cluster"]
     ring = run.source.call(RingStatus())

@@ -1,7 +1,5 @@
 """`pcsx rule`: test whether a rule is true, on which nodes, and when this changes."""
 
-from __future__ import annotations
-
 from datetime import datetime
 
 from pcsx.change.intent import Intent

@@ -1,11 +1,11 @@
 """`pcsx sam`: run a program, watch its health, and restart it after a failure."""
 
-from __future__ import annotations
-
 import click
 
 from pcsx.errors import Failed, Usage, unknown
 from pcsx.shell.core.run import Run
+lazy from pcsx.sam.guard import ProgramGuard
+lazy from pcsx.sam.machine import Policy
 
 _POLICIES = ("quit", "restart")
 
@@ -61,9 +61,6 @@ def command(
     Example:
         pcsx sam --recovery restart --quorum -- /usr/local/bin/worker --fast
     """
-    from pcsx.sam.guard import ProgramGuard
-    from pcsx.sam.machine import Policy
-
     if not words:
         raise Usage("pcsx sam [OPTIONS] -- COMMAND...")
     if recovery not in _POLICIES:

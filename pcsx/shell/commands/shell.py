@@ -1,17 +1,16 @@
 """`pcsx shell`: the interactive prompt, with levels, completion and a working copy."""
 
-from __future__ import annotations
-
 import sys
-from typing import TYPE_CHECKING
 
 import click
 
 from pcsx.errors import Usage
 from pcsx.shell.core.words import Command
-
-if TYPE_CHECKING:
-    from pcsx.shell.core.run import Run
+lazy from pcsx.shell.core.run import Run
+lazy from pcsx.shell.core.tree import Tree
+lazy from pcsx.shell.editing.session import read_file
+lazy from pcsx.shell.prompt.app import Prompt
+lazy from pcsx.shell.prompt.interpreter import run_script
 
 
 def shell(run: Run, words: list[str]) -> None:
@@ -29,10 +28,6 @@ def shell(run: Run, words: list[str]) -> None:
     Example: run a script
         pcsx shell setup.txt
     """
-    from pcsx.shell.core.tree import Tree
-    from pcsx.shell.editing.session import read_file
-    from pcsx.shell.prompt.interpreter import run_script
-
     options = _options(run)
     root = click.get_current_context().find_root().command
     assert isinstance(root, click.Group)
@@ -46,7 +41,6 @@ def shell(run: Run, words: list[str]) -> None:
             "--level can be used only with scripts; at the interactive prompt, type the name of "
             "the level instead"
         )
-    from pcsx.shell.prompt.app import Prompt
 
     run.set_exit_status(Prompt(tree, options).loop(configures=run.words[:1] == ["configure"]))
 

@@ -4,8 +4,6 @@ Without an input option it reads the configuration and state of the running clus
 `-f`.
 """
 
-from __future__ import annotations
-
 import gc
 import os
 import re
@@ -34,6 +32,9 @@ from pcsx.shell.core.run import Run
 from pcsx.shell.invocation.result import finish
 from pcsx.shell.output.actions import action_json
 from pcsx.shell.sources.cib_file import parse_cib_file
+lazy from pcsx.pe.output.dot_graph import render_graph
+lazy from pcsx.shell.agents.secrets import shown_transition
+lazy from pcsx.shell.output.transition_graph import RENDERERS
 
 INTENT = Intent.READS
 
@@ -336,9 +337,6 @@ def _save_outputs(run: Run, options: dict[str, Any], result: ReplayResult) -> No
         _write(options["save_graph"], lambda: graph_xml(transition).encode(), 0o600)
         _write(options["save_dotfile"], lambda: _dot_graph(options, result))
         if (name := options["graph"]) is not None:
-            from pcsx.shell.agents.secrets import shown_transition
-            from pcsx.shell.output.transition_graph import RENDERERS
-
             kind = name.rpartition(".")[2]
             if kind not in RENDERERS:
                 raise Usage(
@@ -357,8 +355,6 @@ def _save_outputs(run: Run, options: dict[str, Any], result: ReplayResult) -> No
 
 
 def _dot_graph(options: dict[str, Any], result: ReplayResult) -> bytes:
-    from pcsx.pe.output.dot_graph import render_graph
-
     assert result.work is not None
     return render_graph(result.work, every=options["all_actions"]).encode()
 

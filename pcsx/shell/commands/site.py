@@ -1,7 +1,5 @@
 """`pcsx site`: crm's parent command of `ticket`, so that `crm site ticket ...` works."""
 
-from __future__ import annotations
-
 from pcsx.shell.commands import ticket
 from pcsx.shell.core.words import CommandGroup
 

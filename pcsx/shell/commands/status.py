@@ -1,12 +1,10 @@
 """`pcsx status`: resources, nodes and problems on one screen."""
 
-from __future__ import annotations
-
 import sys
 import time
 from collections.abc import Iterator
 from importlib import import_module
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pcsx.change.intent import Intent
 from pcsx.errors import NoCluster, PcsxError, did_you_mean
@@ -17,10 +15,33 @@ from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import IGNORED, CommandGroup
 from pcsx.shell.monitor.state import read_state
 from pcsx.values import parse_duration_ms
-
-if TYPE_CHECKING:
-    from pcsx.common.status_model import Status, StatusNode
-    from pcsx.pe.model import WorkingSet
+lazy from pcsx.cib.edit import read
+lazy from pcsx.cib.pacemaker.of_pacemaker import NO_STATUS, NO_STATUS_HINT
+lazy from pcsx.common.status_model import Status, StatusNode
+lazy from pcsx.pe.model import WorkingSet
+lazy from pcsx.shell.agents.last_output import last_output_lines
+lazy from pcsx.shell.commands.pcsd import status as of_daemons
+lazy from pcsx.shell.commands.ring import status as of_ring
+lazy from pcsx.shell.foreign.not_running import pacemaker_hint
+lazy from pcsx.shell.nodes.quorate_wait import wait_until_quorate_and_idle
+lazy from pcsx.shell.output.query import answer
+lazy from pcsx.shell.output.resource_status import show_running
+lazy from pcsx.shell.output.status import (
+    failed_units,
+    headline,
+    is_brief,
+    labelled_readiness,
+    readiness_text,
+    screen,
+    signs,
+    status_lines,
+)
+lazy from pcsx.status.build import running_lines
+lazy from pcsx.status.expected_resources import severity_of, stopped_resources
+lazy from pcsx.tools.call import xml_document
+lazy from pcsx.tools.local.corosync_quorumtool import state_now
+lazy from pcsx.tools.mon.view import MonitorView
+lazy from pcsx.tools.mon.xml import status_xml
 
 UNKNOWN: Final = 3
 """Exit status of --check if the state is unknown."""
@@ -72,8 +93,6 @@ def status(run: Run, words: list[str]) -> None:
         value, work = read_state(run)
     except PcsxError as error:
         if run.flag("check") and (run.is_read_only or isinstance(error, NoCluster)):
-            from pcsx.shell.foreign.not_running import pacemaker_hint
-
             _report_unknown(run, str(error), pacemaker_hint() if run.is_live else "")
             return
         raise
@@ -88,19 +107,16 @@ def status(run: Run, words: list[str]) -> None:
 
 
 def _print_last_output(run: Run, value: Status, work: WorkingSet) -> None:
-    from pcsx.shell.output.status import failed_units
+    if not run.is_live or run.as_json:
+        return
 
-    if run.is_live and not run.as_json and (ids := failed_units(value)):
-        from pcsx.shell.agents.last_output import last_output_lines
-
-        if lines := last_output_lines(run, work, ids):
-            run.print("\n".join(["", *lines]))
+    ids = failed_units(value)
+    if ids and (lines := last_output_lines(run, work, ids)):
+        run.print("\n".join(["", *lines]))
 
 
 def _show_one(run: Run, name: str) -> None:
     """Show the resource, tag or node *name*."""
-    from pcsx.cib.edit import read
-
     if run.flag("check") or run.flag("watch"):
         raise wrong_words(
             "--check and --watch apply to the whole cluster, so you cannot specify a resource or "
@@ -119,9 +135,6 @@ def _show_one(run: Run, name: str) -> None:
 
 
 def _render(run: Run, value: Status, work: WorkingSet) -> str:
-    from pcsx.shell.output.status import is_brief, screen, signs, status_lines
-    from pcsx.status.build import running_lines
-
     hides = run.flag("hide-inactive")
     full = run.flag("full")
     if is_brief() and not (hides or full or run.as_json):
@@ -153,12 +166,7 @@ def _report_unknown(run: Run, reason: str, hint: str) -> None:
 
 
 def _report_check(run: Run, value: Status) -> None:
-    from pcsx.shell.output.status import labelled_readiness, readiness_text
-    from pcsx.status.expected_resources import severity_of, stopped_resources
-
     if run.pacemaker is not None and not value["observed"]:
-        from pcsx.cib.pacemaker.of_pacemaker import NO_STATUS, NO_STATUS_HINT
-
         _report_unknown(run, NO_STATUS, NO_STATUS_HINT)
         return
 
@@ -195,8 +203,6 @@ def resources(run: Run, words: list[str]) -> None:
     Example:
         pcsx status resources web
     """
-    from pcsx.shell.output.resource_status import show_running
-
     show_running(run, words, stonith=False)
 
 
@@ -287,8 +293,6 @@ def cluster(run: Run, words: list[str]) -> None:
     Example:
         pcsx status cluster
     """
-    from pcsx.shell.output.status import headline
-
     value, _ = read_state(run)
     run.give({"cluster": value["cluster"], "nodes": value["nodes"]})
     run.print("Cluster Status:")
@@ -305,10 +309,6 @@ def as_xml(run: Run, words: list[str]) -> None:
     Example:
         pcsx status xml
     """
-    from pcsx.tools.call import xml_document
-    from pcsx.tools.mon.view import MonitorView
-    from pcsx.tools.mon.xml import status_xml
-
     value, work = read_state(run)
     run.give(value)
     lines = xml_document("crm_mon -r -1 -X", status_xml(MonitorView(run.cib(), work)))
@@ -337,10 +337,7 @@ def corosync(run: Run, words: list[str]) -> None:
         pcsx status corosync
     """
     if not is_called("pcs"):
-        from pcsx.shell.commands.ring import status as of_ring
-
         return of_ring(run, words)
-    from pcsx.tools.local.corosync_quorumtool import state_now
 
     run.live_only("it queries the cluster")
     return run.print(state_now("list"))
@@ -365,8 +362,6 @@ def pcsd(run: Run, words: list[str]) -> None:
     Example:
         pcsx status pcsd
     """
-    from pcsx.shell.commands.pcsd import status as of_daemons
-
     of_daemons(run, words)
 
 
@@ -381,8 +376,6 @@ def wait(run: Run, words: list[str]) -> None:
     Example:
         pcsx status wait 60
     """
-    from pcsx.shell.nodes.quorate_wait import wait_until_quorate_and_idle
-
     limit_ms = parse_duration_ms(words[0]) if words else 0
     if limit_ms is None:
         raise args.misused(run.usage)
@@ -406,8 +399,6 @@ def query(run: Run, words: list[str]) -> None:
     Example:
         pcsx status query resource web is-state started
     """
-    from pcsx.shell.output.query import answer
-
     if len(words) < 3 or words[0] != "resource":
         raise wrong_words(
             "missing arguments: the resource and the query", hint=f"Usage: {run.usage}"

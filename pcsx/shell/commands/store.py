@@ -1,13 +1,13 @@
 """`pcsx store`: an in-memory key-value store, shared by the nodes that can reach each other."""
 
-from __future__ import annotations
-
 import json
 
 from pcsx.change.intent import Intent
 from pcsx.errors import Failed, unknown
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
+lazy from pcsx.client import watch_store
+lazy from pcsx.protocol import StoreGet, StoreSet
 
 command = CommandGroup(
     "store",
@@ -34,8 +34,6 @@ def get(run: Run, words: list[str]) -> None:
     Example:
         pcsx store get view.shared.release
     """
-    from pcsx.protocol import StoreGet
-
     run.live_only("it queries the cluster")
     entries = run.source.call(StoreGet(words[0]))["entries"]
     match = next((entry for entry in entries if entry[0] == words[0]), None)
@@ -53,8 +51,6 @@ def show(run: Run, words: list[str]) -> None:
     Example:
         pcsx store list stats.ring.drop.
     """
-    from pcsx.protocol import StoreGet
-
     run.live_only("it queries the cluster")
     entries = run.source.call(StoreGet(words[0] if words else ""))["entries"]
     run.give([{"key": key, "type": kind, "value": value} for key, kind, value in entries])
@@ -75,8 +71,6 @@ def put(run: Run, words: list[str]) -> None:
     Example:
         pcsx store set view.shared.release u32 12
     """
-    from pcsx.protocol import StoreSet
-
     run.live_only("it queries the cluster")
     kind = words[1] if len(words) == 3 else "str"
     run.source.call(StoreSet(words[0], words[-1], kind))
@@ -91,8 +85,6 @@ def delete(run: Run, words: list[str]) -> None:
     Example:
         pcsx store delete view.shared.release
     """
-    from pcsx.protocol import StoreSet
-
     run.live_only("it queries the cluster")
     run.source.call(StoreSet(words[0], "", ""))
     run.mark_changed()
@@ -114,8 +106,6 @@ def watch(run: Run, words: list[str]) -> None:
     Example:
         pcsx store watch view.shared.
     """
-    from pcsx.client import watch_store
-
     run.live_only("it queries the cluster")
     with watch_store(words[0] if words else "", run.option("revision")) as changes:
         for line in changes:

@@ -1,7 +1,5 @@
 """`pcsx tag`: names for sets of resources."""
 
-from __future__ import annotations
-
 from pcsx.change.intent import Intent
 from pcsx.cib.edit import read, tags
 from pcsx.errors import Finding, Refused
@@ -9,6 +7,7 @@ from pcsx.shell.core import args
 from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
+lazy from pcsx.shell.output.exports import tags_as
 
 command = CommandGroup(
     "tag",
@@ -44,8 +43,6 @@ def config(run: Run, words: list[str]) -> None:
     shown = {id: members_by_tag[id] for id in words or members_by_tag}
     run.give(shown)
     if run.output_format != "text":
-        from pcsx.shell.output.exports import tags_as
-
         run.print(tags_as(run.output_format, shown))
         return
     if not shown:

@@ -4,8 +4,6 @@
 ticket manager that calls `crm_ticket`.
 """
 
-from __future__ import annotations
-
 import time
 from datetime import UTC, datetime
 
@@ -16,6 +14,10 @@ from pcsx.errors import Failed, Finding, NoQuorum
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
+lazy from pcsx.pe.read.working_set import working_set
+lazy from pcsx.protocol import TicketSet
+lazy from pcsx.shell.output.status import ticket_line
+lazy from pcsx.status.ticket_status import ticket_users
 
 command = CommandGroup(
     "ticket",
@@ -46,7 +48,6 @@ def _change(run: Run, words: list[str], word: str) -> bool:
         run.judge(_stuck_findings(run.cib(), change.ticket))
     if not run.is_live or run.flag("dry-run"):
         return run.change(lambda cib: tickets.changed(cib, change, int(time.time())))
-    from pcsx.protocol import TicketSet
 
     request = TicketSet(change.ticket, change.put, change.dropped, change.forgotten)
     reply = run.source.call(request)
@@ -91,9 +92,6 @@ def _describe_users(cib: Cib, ticket: str, *, is_standby: bool, only_stuck: bool
 
     With *only_stuck*, leave out those that the cluster is able to stop.
     """
-    from pcsx.pe.read.working_set import working_set
-    from pcsx.status.ticket_status import ticket_users
-
     sentences = []
     work = working_set(cib, datetime.now(UTC))
     for rsc in ticket_users(cib, work, ticket, is_standby=is_standby):
@@ -206,8 +204,6 @@ def show(run: Run, words: list[str]) -> None:
     Example:
         pcsx ticket show
     """
-    from pcsx.shell.output.status import ticket_line
-
     rows = tickets.plain_values(run.cib())
     if words:
         rows = [row for row in rows if row["id"] == words[0]]

@@ -1,6 +1,6 @@
 """`pcsx transition`: list, show, draw and replay the scheduler's recent decisions."""
 
-from __future__ import annotations
+lazy import difflib
 
 from pcsx.change.intent import Intent
 from pcsx.errors import Failed
@@ -19,6 +19,7 @@ from pcsx.shell.output.actions import action_json
 from pcsx.shell.output.transition_graph import RENDERERS
 from pcsx.shell.preview.past_decision import StoredTransition, past_decision
 from pcsx.text.typed_json import decode
+lazy from pcsx.protocol import Transitions
 
 command = CommandGroup(
     "transition",
@@ -45,8 +46,6 @@ def list_(run: Run, words: list[str]) -> None:
     Example:
         pcsx transition list --limit 5
     """
-    from pcsx.protocol import Transitions
-
     run.live_only("transitions are available only from a running daemon")
     rows = decode(list[TransitionSummary], run.source.call(Transitions())["transitions"])
     limit = run.option("limit")
@@ -194,7 +193,6 @@ def replay(run: Run, words: list[str]) -> None:
 
     before = graph_xml(past.transition).splitlines()
     after = graph_xml(replayed).splitlines()
-    import difflib
 
     run.print(f"Transition {past.number}: the results differ:")
     diff = difflib.unified_diff(before, after, fromfile="then", tofile="now", n=1, lineterm="")

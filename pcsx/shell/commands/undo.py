@@ -1,19 +1,15 @@
 """`pcsx undo`: undo any committed change, not only the last."""
 
-from __future__ import annotations
-
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
 from pcsx.change.intent import Origin
 from pcsx.errors import Failed, Finding
 from pcsx.shell.core.words import top_level_command
 from pcsx.shell.history.changes import history_of, option_names, to_json
 from pcsx.text.redact import redacted_command
-
-if TYPE_CHECKING:
-    from pcsx.cib.changes.history import ChangeHistory, Record
-    from pcsx.shell.core.run import Run
+lazy from pcsx.cib.changes.history import ChangeHistory, Record
+lazy from pcsx.shell.commands.resource.move import move
+lazy from pcsx.shell.core.run import Run
 
 
 def undo_or_redo(run: Run, words: list[str], *, back: bool) -> None:
@@ -81,8 +77,6 @@ def _undo_or_redo_transient(
     command = record.command_line
     moved = record.move
     if moved and (node := moved.source if back else moved.target):
-        from pcsx.shell.commands.resource.move import move
-
         run.take({"promoted": moved.is_promoted})
         move(run, [moved.resource, node])
         return

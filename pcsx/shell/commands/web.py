@@ -3,24 +3,29 @@
 The hidden option `--on-paper` starts the server's helper process, which previews commands.
 """
 
-from __future__ import annotations
-
 import contextlib
 import io
 import json
 import sys
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
 from pcsx.errors import Failed
 from pcsx.shell.context import REQUEST_S
 from pcsx.shell.core.run import Run
-
-if TYPE_CHECKING:
-    from pcsx.cib.document import Cib
-    from pcsx.shell.sources.source import Source
+lazy from pcsx.cib.document import Cib
+lazy from pcsx.cib.security.secrets import with_stars
+lazy from pcsx.client import Client, socket_path
+lazy from pcsx.shell.agents.secrets import private_in
+lazy from pcsx.shell.base.user_dirs import directory
+lazy from pcsx.shell.install.installing import package_advice
+lazy from pcsx.shell.invocation.runner import begin_verification, run_guarded
+lazy from pcsx.shell.sources.source import Source
+lazy from pcsx.shell.web.helper import serve
+lazy from pcsx.shell.web.program import WebOptions, serve_page
+lazy from pcsx.shell.web.reader import ReaderSource, is_reader
 
 ON_PAPER = "--on-paper"
 _PARAMETERS = "configuration/resources//instance_attributes/nvpair"
@@ -57,16 +62,10 @@ def command(listen: str, read_only: bool, wall: bool, on_paper: bool) -> None:
     root = click.get_current_context().find_root().command
     assert isinstance(root, click.Group)
     if on_paper:
-        from pcsx.shell.web.helper import serve
-
         preview = partial(_preview_command, root, read_only=read_only)
         serve(preview, partial(_masked_cib, read_only=read_only), sys.stdin, sys.stdout)
         return
     require_aiohttp()
-    from pcsx.client import Client, socket_path
-    from pcsx.shell.base.user_dirs import directory
-    from pcsx.shell.web.program import WebOptions, serve_page
-    from pcsx.shell.web.reader import is_reader
 
     if not run.acts("serve the web UI"):
         return
@@ -93,16 +92,11 @@ def command(listen: str, read_only: bool, wall: bool, on_paper: bool) -> None:
 
 def _open_source(*, read_only: bool) -> Source | None:
     """Return the cluster as a reader sees it, or None for the command's usual source."""
-    from pcsx.shell.web.reader import ReaderSource
-
     return ReaderSource(REQUEST_S) if read_only else None
 
 
 def _masked_cib(*, read_only: bool) -> Cib:
     """Return the configuration with its secrets masked."""
-    from pcsx.cib.security.secrets import with_stars
-    from pcsx.shell.agents.secrets import private_in
-
     run = Run(["--json"], source=_open_source(read_only=read_only))
     cib = run.cib()
     if not read_only:
@@ -116,8 +110,6 @@ def _preview_command(
     root: click.Group, words: list[str], *, read_only: bool
 ) -> tuple[dict[str, Any], Cib | None]:
     """Run the command *words*; return its JSON output and the configuration that results."""
-    from pcsx.shell.invocation.runner import begin_verification, run_guarded
-
     source = _open_source(read_only=read_only)
     run = Run(["--json", *words], source=source, begin_verification=begin_verification)
     printed = io.StringIO()
@@ -137,7 +129,5 @@ def require_aiohttp() -> None:
     try:
         import aiohttp  # noqa: F401
     except ImportError as error:
-        from pcsx.shell.install.installing import package_advice
-
         hint = f"Install it: {package_advice('aiohttp')}"
         raise Failed("pcsx web requires the Python package aiohttp", hint) from error

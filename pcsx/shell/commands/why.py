@@ -4,8 +4,6 @@ It reruns the scheduler on the configuration and state of the cluster, of a file
 transition.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from typing import Final, NamedTuple
@@ -21,6 +19,16 @@ from pcsx.shell.core.run import Run
 from pcsx.shell.preview.explain import CibExplanation
 from pcsx.shell.preview.past_decision import moment_of_file, past
 from pcsx.status.fencing_status import awaits_lease
+lazy from pcsx.cib.edit.read import node_names
+lazy from pcsx.protocol import GetStatus, Transitions
+lazy from pcsx.shell.agents.last_output import last_output_lines
+lazy from pcsx.shell.change.start_faults import start_faults
+lazy from pcsx.shell.commands.resource import trace
+lazy from pcsx.shell.history.recorded_events import fencing_lines, move_lines
+lazy from pcsx.shell.monitor.state import read_state
+lazy from pcsx.shell.output.running import primitive_ids
+lazy from pcsx.shell.pacemaker.detection import find_pacemaker
+lazy from pcsx.shell.pacemaker.why import PacemakerQuestion
 
 INTENT = Intent.READS
 
@@ -136,9 +144,6 @@ def command(
 
 def _explain_for_pacemaker(run: Run, question: _Question) -> bool:
     """Answer *question* from Pacemaker's scheduler inputs; False if the cluster is pcsx's."""
-    from pcsx.shell.pacemaker.detection import find_pacemaker
-    from pcsx.shell.pacemaker.why import PacemakerQuestion
-
     cluster = find_pacemaker(run)
     if not cluster:
         return False
@@ -157,8 +162,6 @@ def _explain_for_pacemaker(run: Run, question: _Question) -> bool:
 
 
 def _show_failures(run: Run, resource: str, on: str) -> None:
-    from pcsx.shell.commands.resource import trace
-
     if resource == ALL_RESOURCES:
         trace.show_failures(run, on)
         return
@@ -213,9 +216,6 @@ def _find_transition(run: Run, question: _Question) -> int:
     if not question.moved:
         return 0
 
-    from pcsx.shell.history.recorded_events import move_lines
-    from pcsx.shell.output.running import primitive_ids
-
     ids = primitive_ids(run.cib(), question.moved)
     number = _latest_transition(run, moved=[question.moved, *ids])
     if lines := move_lines(run, ids):
@@ -225,9 +225,6 @@ def _find_transition(run: Run, question: _Question) -> int:
 
 def _last_output(run: Run, explanation: CibExplanation, resource: str) -> list[str]:
     """Add the last output of the failed *resource* to *explanation*; return the lines to print."""
-    from pcsx.shell.agents.last_output import last_output_lines
-    from pcsx.shell.output.running import primitive_ids
-
     output = last_output_lines(run, explanation.work, primitive_ids(explanation.cib, resource))
     if output:
         explanation.data["last_output"] = output
@@ -237,10 +234,6 @@ def _last_output(run: Run, explanation: CibExplanation, resource: str) -> list[s
 
 def _add_live_facts(run: Run, explanation: CibExplanation) -> None:
     """Give *explanation* what the daemon knows and the CIB does not."""
-    from pcsx.protocol import GetStatus
-    from pcsx.shell.change.start_faults import start_faults
-    from pcsx.shell.monitor.state import read_state
-
     live = run.source.call(GetStatus())
     explanation.fencing = live["cluster"].get("fencing", {})
     explanation.silent = [node["name"] for node in live["nodes"] if node.get("why") != "left"]
@@ -257,9 +250,6 @@ def _add_live_facts(run: Run, explanation: CibExplanation) -> None:
 
 def _show_last_fencing(run: Run, node: str) -> bool:
     """Show why *node* was last fenced, and whether fencing is pending; False if it never was."""
-    from pcsx.protocol import GetStatus
-    from pcsx.shell.history.recorded_events import fencing_lines
-
     lines, events = fencing_lines(run, node)
     if not events:
         return False
@@ -284,15 +274,12 @@ def _is_frozen(run: Run, cib: Cib) -> bool:
     """Return whether this is a node of a two-node cluster without quorum, which starts nothing."""
     if cib.attributes.get("have-quorum") != "0":
         return False
-    from pcsx.protocol import GetStatus
 
     return bool(run.source.call(GetStatus())["cluster"].get("freezes_alone"))
 
 
 def _latest_transition(run: Run, *, fenced: str = "", moved: Sequence[str] = ()) -> int:
     """Return the number of the last decision that fenced that node or moved one of those, or 0."""
-    from pcsx.protocol import Transitions
-
     for row in run.source.call(Transitions())["transitions"]:
         if fenced and fenced in row["fenced"]:
             return int(row["number"])
@@ -302,8 +289,6 @@ def _latest_transition(run: Run, *, fenced: str = "", moved: Sequence[str] = ())
 
 
 def _is_node(run: Run, name: str) -> bool:
-    from pcsx.cib.edit.read import node_names
-
     return name in node_names(run.cib()) and not run.cib().tree.xpath(
         "configuration/resources//*[@id=$id]", id=name
     )
@@ -311,8 +296,6 @@ def _is_node(run: Run, name: str) -> bool:
 
 def _show_problems(run: Run, node: str) -> None:
     """Explain the problems of *node*, or all problems if it is empty."""
-    from pcsx.shell.monitor.state import read_state
-
     value, _ = read_state(run)
     if run.pacemaker is not None:
         require_status(run.cib())

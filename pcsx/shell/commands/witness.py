@@ -1,7 +1,5 @@
 """`pcsx witness`: run a tie-breaking voter outside the cluster, importing its code only on use."""
 
-from __future__ import annotations
-
 from importlib import import_module
 
 import click

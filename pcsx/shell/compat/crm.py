@@ -3,8 +3,6 @@
 The translation is in `foreign/crm_words.py`; a leading `!` in its result names a tool.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Sequence

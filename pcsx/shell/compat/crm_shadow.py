@@ -1,7 +1,5 @@
 """`crm_shadow`: manage shadow configurations; CIB_shadow selects one for the other tools."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.cib.document import Cib

@@ -4,8 +4,6 @@ The tools in `pcsx/tools/` are pure, and do all their I/O through a `CallerHost`
 little of it, so each method imports its own dependencies.
 """
 
-from __future__ import annotations
-
 import contextlib
 import io
 import os
@@ -16,7 +14,6 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
 from functools import cached_property
-from typing import TYPE_CHECKING
 
 from pcsx.cib.document import Cib
 from pcsx.errors import Failed, NoCluster, NotAuthorised, PcsxError
@@ -36,12 +33,20 @@ from pcsx.tools.local import launcher
 from pcsx.tools.local.files import changed_file, facts_of
 from pcsx.tools.local.launcher import xml_text
 from pcsx.tools.port import ToolFacts, ToolResult
+lazy from pcsx.agents.invoke import metadata_invocation
+lazy from pcsx.agents.types import Invocation
+lazy from pcsx.client import Client
+lazy from pcsx.common.status_model import FencingCase
+lazy from pcsx.corosync.cmap import keys_as_text
+lazy from pcsx.replies import AgentReply
+lazy from pcsx.shell.agents.lookup import Agents
+lazy from pcsx.shell.agents.runs import run_without_daemon
+lazy from pcsx.shell.core.run import Run
+lazy from pcsx.tools.local.limits import limited
+lazy from pcsx.tools.local.ring_facts import ring_facts
+lazy from pcsx.tools.local.run_here import run_here
 
-if TYPE_CHECKING:
-    from pcsx.common.status_model import FencingCase
-    from pcsx.replies import AgentReply
-
-Shell = Callable[[list[str]], int]
+type Shell = Callable[[list[str]], int]
 """Runs a command line of pcsx, and returns its exit status."""
 
 _WITHOUT_CLUSTER = {"corosync-cfgtool": ERROR, "corosync-quorumtool": ERROR, "crm_verify": NO_INPUT}
@@ -75,8 +80,6 @@ class LocalHost:
         except NeedsDaemon:
             return _run_in_daemon(call)
         except NeedsChild:
-            from pcsx.tools.local.limits import limited
-
             child_call = ToolCall(call.name, call.words, call.env, host=self, in_child=True)
             result = limited(lambda: answer(child_call))
         is_only_output = result.cib is None and result.then is None and not result.transient
@@ -115,7 +118,6 @@ class LocalHost:
                 raise
             except PcsxError as error:
                 raise ToolError(str(error), DISCONNECTED) from None
-        from pcsx.client import Client
 
         with Client(only_asks=True) as client:
             status = client.call(GetStatus())
@@ -157,12 +159,6 @@ class LocalHost:
 
     def metadata(self, agent: str) -> str:
         """Return the metadata of an agent unchanged."""
-        from pcsx.agents.invoke import metadata_invocation
-        from pcsx.agents.types import Invocation
-        from pcsx.shell.agents.lookup import Agents
-        from pcsx.shell.core.run import Run
-        from pcsx.tools.local.run_here import run_here
-
         catalog = Agents(Run(()))
         name = catalog.resolve(agent)
         child = metadata_invocation(name, catalog.installed.host)
@@ -172,9 +168,6 @@ class LocalHost:
 
     def run_agent(self, request: RunAgent) -> AgentReply:
         """Run an agent, through the daemon if there is one, so that the agent finds the tools."""
-        from pcsx.client import Client
-        from pcsx.shell.agents.runs import run_without_daemon
-
         try:
             client = Client() if self.file is None else None
         except NoCluster:
@@ -186,9 +179,6 @@ class LocalHost:
 
     def corosync_keys(self) -> Mapping[str, str]:
         """Return the cmap keys that Corosync's libraries see, with their types, and the values."""
-        from pcsx.corosync.cmap import keys_as_text
-        from pcsx.tools.local.ring_facts import ring_facts
-
         return {} if self.file is not None else keys_as_text(ring_facts()[0])
 
     def sleep(self, duration_ms: int) -> None:
@@ -231,8 +221,6 @@ def _run_in_daemon(call: ToolCall) -> ToolResult:
 
 
 def _run_in_daemon_as_user(call: ToolCall) -> ToolResult:
-    from pcsx.client import Client
-
     env = tuple((name, call.env[name]) for name in launcher.PASSED_ON if name in call.env)
     timeout_s = _FENCING_TIMEOUT_S if call.name == "stonith_admin" else launcher.TIMEOUT_S
     with Client() as client:

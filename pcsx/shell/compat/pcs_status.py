@@ -1,7 +1,5 @@
 """`pcs status` and `pcs cluster status`: the text of `crm_mon`, which scripts search."""
 
-from __future__ import annotations
-
 import textwrap
 from collections.abc import Sequence
 from datetime import UTC, datetime

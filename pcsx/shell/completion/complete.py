@@ -8,8 +8,6 @@ run an agent to get metadata that is not cached.
 A level is a group of commands, such as `resource`; its path is the words that lead to it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 
 import click
@@ -42,6 +40,7 @@ from pcsx.shell.completion.special import SPECIAL_COMMANDS, offers
 from pcsx.shell.completion.typed import TypedLine, TypedWord, typed_lines
 from pcsx.shell.core.tree import WORDS, CommandMatch, Path, Tree, summary
 from pcsx.shell.core.usage import UsageItem, grammar, tokens
+lazy from pcsx.shell.sources import shadows
 
 
 @dataclass(frozen=True, slots=True)
@@ -213,8 +212,6 @@ class LineAdviser:
             for option in options_in(CLUSTER):
                 yield Suggestion(option.name, describe_option(option))
         if placeholder == "COPY" or (noun == ("cib",) and placeholder == "NAME"):
-            from pcsx.shell.sources import shadows
-
             for name in shadows.names():
                 yield Suggestion(name, "shadow configuration")
 

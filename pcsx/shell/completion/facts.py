@@ -4,21 +4,17 @@ The facts are read whenever the configuration (or a working copy) changes, so th
 looks them up. Completion may wait for an agent's metadata; highlighting uses only the cache.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import field
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pcsx.cib.elements import WORDS
 from pcsx.common.lean import dataclass
 from pcsx.errors import PcsxError
-
-if TYPE_CHECKING:
-    from pcsx.agents.metadata import AgentDescription
-    from pcsx.agents.names import AgentName
-    from pcsx.cib.editable import Element
-    from pcsx.shell.agents.lookup import Agents
+lazy from pcsx.agents.metadata import AgentDescription
+lazy from pcsx.agents.names import AgentName, parse_agent
+lazy from pcsx.cib.editable import Element
+lazy from pcsx.shell.agents.lookup import Agents
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,8 +75,6 @@ class CompletionFacts:
 
     def resolve(self, text: str) -> AgentName | None:
         """Return the agent that *text* names, in full or by its type (`ocf:heartbeat` first)."""
-        from pcsx.agents.names import parse_agent
-
         if ":" in text:
             full_name = parse_agent(text)
             return full_name or parse_agent(f"ocf:{text}")

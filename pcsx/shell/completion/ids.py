@@ -5,13 +5,14 @@ This must start fast, so it never imports click, lxml or the scheduler: measure 
 fails.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Iterator, Sequence
 from typing import Final
 from xml.parsers import expat
+lazy import json
+lazy import socket
+lazy import struct
 
 from pcsx.cib.elements import WORDS
 
@@ -30,7 +31,7 @@ def main(words: Sequence[str]) -> int:
     try:
         document = _read_file(file) if file else _read_from_daemon()
         ids = list(dict.fromkeys(_parse_ids(document, kinds)))
-    except (OSError, ValueError, expat.ExpatError):
+    except OSError, ValueError, expat.ExpatError:
         return 0
     sys.stdout.write("".join(f"{id}\n" for id in ids))
     return 0
@@ -43,10 +44,6 @@ def _read_file(path: str) -> bytes:
 
 def _read_from_daemon() -> bytes:
     """Return the configuration from the local daemon, with a timeout of 1 s."""
-    import json
-    import socket
-    import struct
-
     with socket.socket(socket.AF_UNIX) as connection:
         connection.settimeout(1.0)
         connection.connect(os.environ.get("PCSX_SOCKET") or "/run/pcsx/pcsx.sock")

@@ -4,8 +4,6 @@ A `Mark` is one highlighted range. An error is something that the command would 
 would be accepted, but is probably a mistake.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from enum import StrEnum
 

@@ -5,15 +5,15 @@ arguments after the agent in `resource create`. The script itself knows the keyw
 there. All other cases fall back to `reply`.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Iterator, Sequence
+lazy from typing import Any, Final
+lazy from xml.parsers import expat
+
+lazy from pcsx.tools.local.launcher import answered
 
 TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from typing import Any, Final
 
 _TRUE: Final = ("true", "yes", "on", "y", "1")
 _METADATA_VARIABLE: Final = "PCSX_AGENT_METADATA"
@@ -44,7 +44,7 @@ def main(words: Sequence[str]) -> int | None:
 
     try:
         names = _parameter_names(_fetch_metadata(agent))
-    except (OSError, ValueError, KeyError):
+    except OSError, ValueError, KeyError:
         return None
 
     taken = {word.partition("=")[0] for word in arguments}
@@ -55,16 +55,12 @@ def main(words: Sequence[str]) -> int | None:
 
 def _fetch_metadata(agent: str) -> bytes:
     """Return the agent's metadata from the local daemon; raises `OSError` or `KeyError`."""
-    from pcsx.tools.local.launcher import answered
-
     metadata: Any = answered({"do": "metadata", "agent": agent})["ok"]
     return str(metadata["xml"]).encode()
 
 
 def _parameter_names(text: bytes) -> Iterator[str]:
     """Yield the names of the parameters that are not deprecated, required ones first."""
-    from xml.parsers import expat
-
     ranks: dict[str, int] = {}
     deprecated: set[str] = set()
     path: list[str] = []

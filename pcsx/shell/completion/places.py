@@ -5,10 +5,8 @@ on the command, whose first word is the noun (`resource`) and whose last is the 
 With *may_query*, an agent may be run to get metadata that is not cached.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pcsx.cib.properties.options import CLUSTER, FENCING, META, OPERATION, Kind
 from pcsx.cib.properties.options import Option as CibOption
@@ -17,9 +15,7 @@ from pcsx.shell.completion.facts import CONSTRAINTS, RESOURCES, CompletionFacts
 from pcsx.shell.core.tree import CommandMatch, Path, options_of
 from pcsx.shell.core.usage import Reading, UsageItem
 from pcsx.shell.core.words import GLOBAL
-
-if TYPE_CHECKING:
-    from pcsx.agents.metadata import AgentDescription, Parameter
+lazy from pcsx.agents.metadata import AgentDescription, Parameter
 
 
 @dataclass(frozen=True, slots=True)

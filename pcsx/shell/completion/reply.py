@@ -4,8 +4,6 @@ The scripts contain the command tree. They call this for everything that depends
 configuration.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final
@@ -20,6 +18,9 @@ from pcsx.shell.core.run import Run
 from pcsx.shell.core.tree import Tree
 from pcsx.shell.core.words import split_leading
 from pcsx.shell.crm.lexer import quote
+lazy from pcsx.cib.editable import unseal
+lazy from pcsx.shell.agents.lookup import Agents
+lazy from pcsx.shell.history.changes import history_of
 
 CHANGES_MAX: Final = 30
 
@@ -43,9 +44,6 @@ def replies(root: click.Group, words: Sequence[str]) -> list[Suggestion]:
 
 
 def _load_facts(facts: CompletionFacts, run: Run) -> None:
-    from pcsx.cib.editable import unseal
-    from pcsx.shell.agents.lookup import Agents
-
     facts.agents = Agents(run)
     facts.changes = lambda: recent_changes(run)
     facts.load(unseal(run.cib()))
@@ -53,8 +51,6 @@ def _load_facts(facts: CompletionFacts, run: Run) -> None:
 
 def recent_changes(run: Run) -> dict[str, str]:
     """Return the newest changes with their commands, or nothing if they cannot be read."""
-    from pcsx.shell.history.changes import history_of
-
     with suppress(PcsxError):
         return {
             record.name: record.change.command for record in history_of(run).newest(CHANGES_MAX)

@@ -5,8 +5,6 @@ completion ids KIND...` for configured ids, and `pcsx completion reply WORDS...`
 an agent.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Final

@@ -1,12 +1,12 @@
 """Completion of words that are not in the configuration: changes, recipes, error codes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Final
 
 from pcsx.shell.completion.facts import RESOURCES, CompletionFacts
 from pcsx.shell.completion.places import Suggestion
+lazy from pcsx.shell.core.codes import all_meanings
+lazy from pcsx.shell.services.recipes.catalog import RECIPES
 
 SPECIAL_COMMANDS: Final = frozenset(("why", "undo", "redo", "history", "recipe", "explain", "demo"))
 """The commands that this module completes."""
@@ -29,8 +29,6 @@ def offers(
             for configured in facts.of_kinds("clone"):
                 yield Suggestion(configured.id, configured.text)
         case ["recipe", "run" | "show"]:
-            from pcsx.shell.services.recipes.catalog import RECIPES
-
             for recipe in RECIPES.values():
                 yield Suggestion(recipe.name, recipe.summary)
         case ["recipe", "run" | "show", name, *arguments] | [
@@ -39,8 +37,6 @@ def offers(
             _,
             *arguments,
         ]:
-            from pcsx.shell.services.recipes.catalog import RECIPES
-
             taken = {word.partition("=")[0] for word in arguments}
             if name in RECIPES:
                 for value in RECIPES[name].spec_type.user_keys().values():
@@ -48,8 +44,6 @@ def offers(
                         star = "* " if value.default is None else ""
                         yield Suggestion(f"{value.name}=", f"{star}{value.text}", ends_word=False)
         case ["explain", *_]:
-            from pcsx.shell.core.codes import all_meanings
-
             for code, text in all_meanings().items():
                 yield Suggestion(code, text.partition("\n")[0])
         case ["demo"]:

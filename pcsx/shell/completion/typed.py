@@ -4,8 +4,6 @@
 because the prompt completes and highlights the word, and asks for another line.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from pcsx.common.lean import dataclass

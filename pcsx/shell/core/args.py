@@ -3,8 +3,6 @@
 The error messages match those of `pcs`, because scripts search for them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from pcsx.errors import Finding, PcsxError, Refused

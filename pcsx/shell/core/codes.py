@@ -4,8 +4,6 @@
 table. A test checks that every code in the source has an entry.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

@@ -1,9 +1,10 @@
 """ "Did you mean" hints for unknown commands: typos, and habits from k3s, Nomad or Patroni."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Final
+lazy from difflib import SequenceMatcher
+
+lazy from pcsx.errors import did_you_mean
 
 _GUESSES: Final = """
 plan = apply FILE --dry-run | Every command that makes changes accepts --dry-run.
@@ -87,9 +88,6 @@ def hint_for_guess(words: Sequence[str]) -> str:
 
 def hint_for_typo(word: str, commands: Iterable[str]) -> str:
     """Return a hint with those of *commands* that *word* may be a typo for, or ""."""
-    from difflib import SequenceMatcher  # slow to load and rarely needed
-
-    from pcsx.errors import did_you_mean
 
     def is_plausible(command: str) -> bool:
         is_opposite = word == f"un{command}" or command == f"un{word}"

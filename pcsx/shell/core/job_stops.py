@@ -6,14 +6,12 @@ unmanaged. The job's runner renews its lease (`services/job/runner/service_stop.
 cluster reverts it once the run has ended, however that happens.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Final, NamedTuple, TypeGuard
+from typing import Final, NamedTuple, TypeGuard
 
 from pcsx.cib.changes.authors import is_agent
 from pcsx.cib.document import Cib
@@ -21,10 +19,17 @@ from pcsx.errors import Finding
 from pcsx.protocol import GetStatus
 from pcsx.shell.context import CommandContext
 from pcsx.system.cgroups import list_enclosing_services
-
-if TYPE_CHECKING:
-    from pcsx.common.job_runs import JobRecord
-    from pcsx.shell.sources.live import LiveSource
+lazy from pcsx.change.impact.rehearsal import Rehearsal, service_parts, serving_nodes
+lazy from pcsx.cib.changes.written_settings import whole_change
+lazy from pcsx.cib.edit.read import every_parameter
+lazy from pcsx.cib.edit.resources import set_meta
+lazy from pcsx.cib.state.status import bare
+lazy from pcsx.common.job_runs import JobRecord, ServiceStop, find_service_stop, last_started_run
+lazy from pcsx.pe.constraints.dependencies import dependency_relations, transitive_dependencies
+lazy from pcsx.pe.model import Role, WorkingSet
+lazy from pcsx.services.job.config import parse_drain_timeout_s
+lazy from pcsx.services.job.swapping import swap_record
+lazy from pcsx.shell.sources.live import LiveSource
 
 _JOB_META: Final = {"is-managed": "FALSE", "pcsx-reserve": "FALSE"}
 """These keep the job running, without the false alarm that it would not fail over.
@@ -83,10 +88,6 @@ def bound_to_calling_job(
         yield BoundChange(new)
         return
 
-    from pcsx.cib.edit.read import every_parameter
-    from pcsx.cib.edit.resources import set_meta
-    from pcsx.services.job.config import parse_drain_timeout_s
-
     limit_s = max(parse_drain_timeout_s(every_parameter(base, caller.job)), 1)
     run.drop_option("confirmed")  # the end of the run decides when the change is undone
     source.hold_changes()
@@ -106,7 +107,6 @@ def _find_calling_run(source: LiveSource) -> _CallingRun | None:
     units = [] if is_agent(os.environ) else list_enclosing_services()
     if not units:
         return None
-    from pcsx.common.job_runs import last_started_run
 
     cluster = source.call(GetStatus())["cluster"]
     for job, record in cluster.get("job_records", {}).items():
@@ -119,10 +119,6 @@ def _find_calling_run(source: LiveSource) -> _CallingRun | None:
 
 def _simulate(job: str, base: Cib, new: Cib) -> _ServiceEffect:
     """Return what the change does to the resources that *job* depends on."""
-    from pcsx.change.impact.rehearsal import Rehearsal, service_parts, serving_nodes
-    from pcsx.pe.constraints.dependencies import dependency_relations, transitive_dependencies
-    from pcsx.pe.model import Role, WorkingSet
-
     wall = datetime.now(UTC)
     unchanged = Rehearsal(base, wall, {})
     unchanged.settle()
@@ -155,9 +151,6 @@ def _require_revertible(
     run: CommandContext, job: str, effect: _ServiceEffect, base: Cib, new: Cib
 ) -> bool:
     """Refuse a change that a lease cannot revert. Return False if the user has forced one."""
-    from pcsx.cib.changes.written_settings import whole_change
-    from pcsx.cib.state.status import bare
-
     if whole_change(bare(base), bare(new)):
         return True
 
@@ -170,8 +163,6 @@ def _require_revertible(
 
 def _record_stop(source: LiveSource, caller: _CallingRun, *, until_s: int) -> None:
     """Have the runner renew this command's lease *until_s*; 0 ends the renewals of the run."""
-    from pcsx.common.job_runs import ServiceStop, find_service_stop
-    from pcsx.services.job.swapping import swap_record
 
     def change(record: JobRecord | None) -> JobRecord | None:
         if record is None:

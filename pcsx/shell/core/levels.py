@@ -1,7 +1,5 @@
 """Help for the largest command groups ("levels"), with their subcommands sorted by topic."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Final
 

@@ -1,10 +1,10 @@
 """The top-level command lists: the short one that `pcsx` prints, and `pcsx help --all`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from functools import cache
 from typing import Final
+
+lazy from pcsx.catalog.tables import SERVICES
 
 FIRST: Final[Mapping[str, Mapping[str, str]]] = {
     "Show": {
@@ -92,8 +92,6 @@ _FIRST_CLUSTER: Final = (
 
 def list_service_commands() -> dict[str, str]:
     """Return the short description of each service's own command."""
-    from pcsx.catalog.tables import SERVICES  # most commands need no description of a service
-
     return {
         folder.replace("_", "-"): service.command_summary
         for folder, service in SERVICES.items()

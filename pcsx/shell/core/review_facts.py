@@ -1,14 +1,12 @@
 """Gather for a review (`pcsx.change`) what it needs from the command line, agents and nodes."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Collection
 from datetime import UTC, datetime
 from functools import cached_property
-from typing import TYPE_CHECKING
+lazy from concurrent.futures import ThreadPoolExecutor
 
-from pcsx.change.facts import AgentCatalog, PendingChange, Precheck, T
+from pcsx.change.facts import AgentCatalog, PendingChange, Precheck
 from pcsx.change.intent import Origin
 from pcsx.cib.changes.authors import is_agent
 from pcsx.cib.document import Cib
@@ -17,10 +15,14 @@ from pcsx.shell.agents.secrets import private_in
 from pcsx.shell.base.called import is_called
 from pcsx.shell.context import CommandContext
 from pcsx.shell.sources.memory import MemorySource
-
-if TYPE_CHECKING:
-    from pcsx.common.status_model import StatusReply
-    from pcsx.readiness.machine.facts import MachineFacts
+lazy from pcsx.cib.changes.history import ChangeHistory
+lazy from pcsx.common.status_model import StatusReply
+lazy from pcsx.protocol import GetStatus, QuorumInfo
+lazy from pcsx.readiness.machine.facts import MachineFacts
+lazy from pcsx.shell.agents.lookup import Agents
+lazy from pcsx.shell.agents.machine_facts import facts_of
+lazy from pcsx.shell.agents.precheck import check_starts
+lazy from pcsx.status.services import advise_move
 
 
 def pending_change(
@@ -56,13 +58,10 @@ def _is_foreign_script() -> bool:
     return is_called("pcs", "crm") and not (os.isatty(0) and os.isatty(1))
 
 
-def ask_nodes(
+def ask_nodes[T](
     nodes: Collection[str], question: Callable[[MachineFacts], T]
 ) -> dict[str, T | PcsxError]:
     """Return each node's answer to *question*, or the reason why it has none."""
-    from concurrent.futures import ThreadPoolExecutor
-
-    from pcsx.shell.agents.machine_facts import facts_of
 
     def ask(node: str) -> T | PcsxError:
         try:
@@ -84,40 +83,28 @@ class _RunFacts:
 
     @cached_property
     def agents(self) -> AgentCatalog:
-        from pcsx.shell.agents.lookup import Agents
-
         return Agents(self._run)
 
     def private_parameters(self, cib: Cib, names: Collection[str]) -> frozenset[str]:
         return private_in(self._run, cib, names)
 
     def status(self) -> StatusReply:
-        from pcsx.protocol import GetStatus
-
         return self._run.source.call(GetStatus())
 
     def witness_addresses(self) -> list[str]:
-        from pcsx.protocol import QuorumInfo
-
         witness = self._run.source.call(QuorumInfo())["witness"]
         return list(witness["addresses"]) if witness else []
 
     def names_written_by_agents(self, cib: Cib) -> Collection[str]:
-        from pcsx.cib.changes.history import ChangeHistory
-
         return ChangeHistory(self._run.source.changes()).names_written_by_agents(cib)
 
-    def ask_nodes(
+    def ask_nodes[T](
         self, nodes: Collection[str], question: Callable[[MachineFacts], T]
     ) -> dict[str, T | PcsxError]:
         return ask_nodes(nodes, question)
 
     def advise_move(self, cib: Cib, id: str, target: str) -> str:
-        from pcsx.status.services import advise_move  # slow to load
-
         return advise_move(cib, self.wall, id, target)
 
     def check_starts(self, cib: Cib, resources: Collection[str]) -> Precheck:
-        from pcsx.shell.agents.precheck import check_starts
-
         return check_starts(cib, set(resources) - self._run.unprepared)

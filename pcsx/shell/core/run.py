@@ -8,23 +8,24 @@ in one object on stdout. `invocation/result.py` prints the outcome.
 Options and messages are in the base class, in `context.py`.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Callable, Iterable
 from contextlib import AbstractContextManager
-from typing import TYPE_CHECKING, Any, Final, Protocol
+from typing import Any, Final, Protocol
 
 from pcsx.change.intent import Origin
 from pcsx.errors import Conflict, Failed, Finding, PcsxError, Refused
 from pcsx.shell.context import WAIT_S, Admit, CommandContext
 from pcsx.shell.core.wanted import WantedState
 from pcsx.shell.sources.source import Source
-
-if TYPE_CHECKING:
-    from pcsx.cib.document import Cib
-    from pcsx.review import Review
+lazy from pcsx.cib.changes.authors import is_agent
+lazy from pcsx.cib.document import Cib
+lazy from pcsx.cib.pacemaker.of_pacemaker import NO_STATUS, has_status, pacemaker_version
+lazy from pcsx.review import Review, review_again, review_change
+lazy from pcsx.shell.agents.secrets import learn_private_words
+lazy from pcsx.shell.core.job_stops import bound_to_calling_job
+lazy from pcsx.shell.core.review_facts import pending_change
 
 _REVIEWS_S: Final = 10.0
 """How long a commit is reviewed again because others keep committing first."""
@@ -124,11 +125,6 @@ class Run(CommandContext):
 
         new = edit(base)
         if new != base:
-            from pcsx.review import review_change
-            from pcsx.shell.agents.secrets import learn_private_words
-            from pcsx.shell.core.job_stops import bound_to_calling_job
-            from pcsx.shell.core.review_facts import pending_change
-
             learn_private_words(self, new)
             is_guarded = guarded and undo_s is None
             with bound_to_calling_job(self, base, new, undo_s) as bound:
@@ -155,8 +151,6 @@ class Run(CommandContext):
         return new != base
 
     def _warn_of_missing_status(self, cib: Cib) -> None:
-        from pcsx.cib.pacemaker.of_pacemaker import NO_STATUS, has_status, pacemaker_version
-
         if pacemaker_version(cib) and not has_status(cib):
             self.warn(f"{NO_STATUS}, and no actions can be shown", code="not-checked")
 
@@ -168,9 +162,6 @@ class Run(CommandContext):
         Two changes that are each safe can be harmful together. So the leader accepts the commit
         only on the configuration that was reviewed, and a newer one is reviewed again.
         """
-        from pcsx.cib.changes.authors import is_agent
-        from pcsx.review import review_again
-
         is_exempt = self.force or is_agent(os.environ)
         requires_same_base = exact or (self.source.live and not is_exempt)
         deadline = time.monotonic() + _REVIEWS_S
@@ -221,7 +212,7 @@ class Run(CommandContext):
             version = self.source.commit(
                 base, new, self.command, force=review.forced_codes, confirm_s=confirm_s, exact=exact
             )
-        except (Conflict, Refused):
+        except Conflict, Refused:
             self.check_if_overtaken(base)
             raise
 

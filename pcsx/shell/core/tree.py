@@ -4,8 +4,6 @@ This is a view of `cli.root`, so the prompt, completion and the manual always kn
 commands. A level is a group of commands, and a path is the words that lead to it from the root.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Final
 

@@ -6,8 +6,6 @@ error highlighting all come from one text. Lower-case words are keywords, CAPITA
 brackets mean optional, `|` separates alternatives, and `...` means repeated.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import field

@@ -5,15 +5,11 @@ running, stopped or deleted. The names are taken from the arguments, so a new co
 for this. A command that requires more, such as a certain node, adds an `Expectation`.
 """
 
-from __future__ import annotations
-
 from itertools import takewhile
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pcsx.common.lean import dataclass
-
-if TYPE_CHECKING:
-    from pcsx.cib.document import Cib
+lazy from pcsx.cib.document import Cib
 
 _SECTIONS: Final = ("op", "meta", "params")
 """Keywords that end the resource names. An operation after them could be mistaken for one."""

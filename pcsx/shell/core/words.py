@@ -6,15 +6,14 @@ may appear before, between or after the arguments, `--` ends the options, and a 
 an argument. Each command interprets its own positional arguments ("words").
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Mapping, MutableMapping, Sequence
 from functools import cached_property
 from importlib import import_module
 from threading import RLock
 from types import ModuleType
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
+lazy from pkgutil import iter_modules
 
 import click
 
@@ -22,10 +21,11 @@ from pcsx.change.intent import Intent
 from pcsx.common.lean import dataclass
 from pcsx.errors import PcsxError, did_you_mean
 from pcsx.shell.core.args import wrong_words
-
-if TYPE_CHECKING:
-    from pcsx.shell.context import Given
-    from pcsx.shell.core.run import Run
+lazy from pcsx.shell.context import Given
+lazy from pcsx.shell.core.guesses import hint_for_guess, hint_for_typo
+lazy from pcsx.shell.core.levels import LEVELS, listing
+lazy from pcsx.shell.core.run import Run
+lazy from pcsx.shell.core.usage import argument_error, required_usage
 
 
 @dataclass(frozen=True, slots=True)
@@ -301,7 +301,7 @@ class WordsCommand(click.Command):
         return ctx.args
 
 
-VerbBody = Callable[["Run", list[str]], None]
+type VerbBody = Callable[["Run", list[str]], None]
 
 
 _TAKES_EMPTY: Final = re.compile(r"(?<![=\w])(TEXT|VALUE|ARGUMENT)\b(?!=)")
@@ -381,8 +381,6 @@ class Command(WordsCommand):
 
     def in_order(self, words: list[str]) -> list[str]:
         """Return *words*; move leading NAME=VALUE to the end if only that fits the usage line."""
-        from pcsx.shell.core.usage import argument_error
-
         if not words or "=" not in words[0] or not argument_error(self.usage_text, words):
             return words
         count = next((n for n, word in enumerate(words) if "=" not in word), len(words))
@@ -391,8 +389,6 @@ class Command(WordsCommand):
 
     def check_arguments(self, run: Run, words: list[str]) -> None:
         """Raise an error if an argument is missing or unexpected according to the usage line."""
-        from pcsx.shell.core.usage import argument_error, required_usage
-
         if text := argument_error(self.usage_text, words):
             brief = required_usage(run.usage)
             more = f"Usage: {run.usage}" if brief != run.usage else ""
@@ -451,8 +447,6 @@ class LazyCommands(MutableMapping[str, click.Command]):
 
     def _load_all(self) -> None:
         if package := self.package:
-            from pkgutil import iter_modules  # slow to load
-
             files = [f".{file.name}" for file in iter_modules(import_module(package).__path__)]
             for module in (*self.index, *files):
                 self.register(import_module(module, package))
@@ -565,8 +559,6 @@ class CommandGroup(WordsCommand, click.Group):
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """Write the list of commands; the largest levels have it in groups."""
-        from pcsx.shell.core.levels import LEVELS, listing
-
         shown = [name for name in self.list_commands(ctx) if not self.commands[name].hidden]
         if ctx.command_path.split()[1:] == [self.name] and self.name in LEVELS:
             formatter.write("\n" + "\n".join(listing(str(self.name), shown)) + "\n")
@@ -597,8 +589,6 @@ class CommandGroup(WordsCommand, click.Group):
 
     def unknown(self, ctx: click.Context, words: list[str]) -> PcsxError:
         """Return the error for words that name no command of this level."""
-        from pcsx.shell.core.guesses import hint_for_guess, hint_for_typo
-
         known = [name for name in self.list_commands(ctx) if not self.commands[name].hidden]
         listed = f"Available commands for '{ctx.command_path}': {', '.join(known)}."
         if not words:

@@ -9,8 +9,6 @@ Shortcuts stand for paths: cib, status, meta:RSC[:NAME], params:RSC[:NAME], util
 location:RSC, property[:NAME], node[:NAME], nodeattr[:NAME], nodeutil[:NAME].
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

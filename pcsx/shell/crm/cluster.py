@@ -5,8 +5,6 @@ property|rsc_defaults|op_defaults [$id=ID | ID:] set
 fencing_topology [NODE: | attr:NAME=VALUE | pattern:REGEX] [$id=ID] DEVICE[,DEVICE]... ...
 """
 
-from __future__ import annotations
-
 import re
 from itertools import groupby
 from typing import Final

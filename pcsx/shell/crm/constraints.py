@@ -7,8 +7,6 @@ order ID [KIND:|SCORE:] RSC[:ACTION] RSC[:ACTION] [symmetrical=B]    or sets
 rsc_ticket ID TICKET: RSC[:ROLE]... [loss-policy=P]
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.cib.editable import Element

@@ -6,8 +6,6 @@ bundle ID ENGINE k=v... [network k=v... [port-mapping k=v...]...]
     [storage (storage-mapping k=v...)...] [meta set]... [primitive RSC]
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.cib.editable import Element

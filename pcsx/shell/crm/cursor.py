@@ -1,7 +1,5 @@
 """A cursor over the words of one crm line, with errors that point to the line and the word."""
 
-from __future__ import annotations
-
 import re
 from typing import Final, NoReturn
 

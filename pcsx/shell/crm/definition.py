@@ -1,7 +1,5 @@
 """A `Definition`: one parsed line of crm syntax, before it is applied to a configuration."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from enum import Enum, auto
 
@@ -47,8 +45,8 @@ class Definition:
         return self.element.id or self.target or self.section
 
 
-FindAgent = Callable[[str], tuple[str, str, str]]
+type FindAgent = Callable[[str], tuple[str, str, str]]
 """Resolves an abbreviated agent name to class, provider and type."""
 
-Reader = Callable[[Cursor, FindAgent], Definition]
+type Reader = Callable[[Cursor, FindAgent], Definition]
 """Reads a definition, starting at its keyword."""

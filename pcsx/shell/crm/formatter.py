@@ -1,7 +1,5 @@
 """Shared parts of the crm printers: which ids to print, masking of secrets, and line breaks."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from typing import Final
 

@@ -5,8 +5,6 @@ with `#` is a comment. As in shells, a backslash escapes the next character; ins
 only a quote, a backslash or a newline, and inside single quotes only a newline.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import field

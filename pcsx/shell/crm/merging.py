@@ -6,11 +6,9 @@ while another changes its parameters. To that end, each resource is replaced by 
 merged separately, and put back. All conflicts are reported, and resolved in favour of one side.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from typing import Final, TypeVar
+from typing import Final
 
 from pcsx.cib.changes.patch import ORDERED
 from pcsx.cib.editable import Element
@@ -20,8 +18,7 @@ from pcsx.shell.crm.workspace import name_of
 
 _PLACEHOLDER: Final = "place-of-resource"
 """The tag of the placeholder that stands in for a resource during the merge."""
-_Key = tuple[str, str, int]
-_T = TypeVar("_T")
+type _Key = tuple[str, str, int]
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,7 +86,7 @@ class _Merge:
         self.mine_wins = mine_wins
         self.conflicts: dict[str, None] = {}
 
-    def resolve_conflict(self, mine: _T, theirs: _T, name: str) -> _T:
+    def resolve_conflict[T](self, mine: T, theirs: T, name: str) -> T:
         self.conflicts[name] = None
         return mine if self.mine_wins else theirs
 

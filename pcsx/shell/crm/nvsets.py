@@ -6,8 +6,6 @@
 `$id-ref` refers to a set, or to an object whose set of the same kind is used.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Final
 

@@ -7,8 +7,6 @@ alert ID PATH [description=TEXT] [attributes set] [meta set]
 xml <ELEMENT .../>
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.cib.editable import Element, from_xml, to_xml

@@ -4,8 +4,6 @@ The owner is the name given with `--owner`, or else the path of the file. `--pru
 element when its last owner no longer defines it.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import re
@@ -24,7 +22,7 @@ because it stands for several files."""
 _PATH_MAX: Final = 180
 _OWNABLE: Final = ("resources", "constraints", "tags", "alerts", "acls")
 
-Owners = Mapping[str, Set[str]]
+type Owners = Mapping[str, Set[str]]
 """The owners of each element by name; empty if no apply created it."""
 
 

@@ -4,8 +4,6 @@ Every definition is parsed again before it is printed. If the result differs, th
 as XML instead. An id is printed only if the parser would generate a different one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator
 from typing import Final
 
@@ -24,7 +22,7 @@ from pcsx.shell.crm.reading import read
 from pcsx.shell.crm.resources import format_primitive
 from pcsx.text.redact import redacted
 
-Printer = Callable[[CrmFormatter, Element], str]
+type Printer = Callable[[CrmFormatter, Element], str]
 
 _PRINTERS: Final[dict[str, Printer]] = {
     "primitive": format_primitive,
@@ -281,5 +279,5 @@ def _is_same_tree(original: Element, parsed: Element) -> bool:
         original.tag == parsed.tag
         and expected == actual
         and len(original.children) == len(parsed.children)
-        and all(map(_is_same_tree, original.children, parsed.children))
+        and all(map(_is_same_tree, original.children, parsed.children, strict=True))
     )

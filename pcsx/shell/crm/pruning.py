@@ -5,8 +5,6 @@ bans move to all members. If a resource is deleted, it is removed from its const
 constraint with too few resources left is deleted too.
 """
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Callable, Iterator, Sequence
 from typing import Final, NamedTuple

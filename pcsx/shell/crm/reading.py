@@ -1,7 +1,5 @@
 """Parse crm text into definitions. Each line is passed to the reader for its keyword."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.cib.editable import COMMENTS

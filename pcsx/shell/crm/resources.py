@@ -7,8 +7,6 @@ rsc_template ID ...            as primitive
 monitor RSC[:ROLE] INTERVAL[:TIMEOUT]
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

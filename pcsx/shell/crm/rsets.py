@@ -9,8 +9,6 @@ A resource may have the suffix `:ROLE` or `:ACTION`. Where it changes within a s
 begins. Options come last inside the brackets.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.cib.editable import Element

@@ -9,8 +9,6 @@ An expression with an id that was not generated begins with `$id=ID`. A rule has
 `or`; brackets begin an inner rule.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.cib.edit.rules import DEPTH_MAX

@@ -5,8 +5,6 @@ Help, completion, the synopsis below the prompt and the man page on the grammar 
 `pcsx.shell.core.usage` parses the usage lines.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.common.lean import dataclass

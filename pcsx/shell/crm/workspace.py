@@ -5,8 +5,6 @@ mirrors the CIB's XML. A method that fails changes nothing. `pcsx.cib.validation
 decides whether the result is valid.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Control a demo cluster that was left running with `--keep`: kill and start nodes, or stop it."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil
@@ -47,7 +45,7 @@ def load_nodes() -> Nodes:
     try:
         record = json.loads(_record_path().read_text())
         return Nodes(Path(record["place"]), record["addresses"])
-    except (OSError, ValueError, KeyError):
+    except OSError, ValueError, KeyError:
         hint = f"To start one, run: {program_name()} demo --keep"
         raise Failed("no demo is running", hint) from None
 

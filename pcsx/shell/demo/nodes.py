@@ -5,8 +5,6 @@ directory. The processes of a node are those with its run directory in their env
 daemon, agents, and services that agents left running.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import shutil

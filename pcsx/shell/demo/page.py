@@ -1,7 +1,5 @@
 """Show the demo in a browser, by running `pcsx web` against a node that will survive."""
 
-from __future__ import annotations
-
 import json
 import os
 import selectors

@@ -3,8 +3,6 @@
 Only the power cut is simulated. Daemons, keys, votes, fencing and agents are real.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re
@@ -241,7 +239,7 @@ class DemoRun:
             try:
                 with Client(node.socket, timeout_s=5) as client:
                     return client.call(GetStatus())
-            except (NoCluster, TimedOut):
+            except NoCluster, TimedOut:
                 continue
         raise NoCluster("none of the demo's daemons are responding")
 

@@ -1,7 +1,5 @@
 """An HTTP client that polls the demo's service, to measure its downtime."""
 
-from __future__ import annotations
-
 import contextlib
 import socket
 import threading

@@ -3,8 +3,6 @@
 On a terminal, a status line at the bottom shows the nodes and the client's last response.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 import time

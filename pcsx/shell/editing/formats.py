@@ -5,25 +5,29 @@ JSON is the tree of the CIB, `{"schema": …, "configuration": ELEMENT}`; an ele
 written, and the parts that they cannot express are reported.
 """
 
-from __future__ import annotations
-
 import json
 import shlex
 from collections.abc import Callable, Collection
 from copy import deepcopy
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pcsx.cib.document import Cib
 from pcsx.cib.editable import Element, to_xml, unseal
 from pcsx.cib.pacemaker.upgrade import read_document
 from pcsx.errors import Failed, Finding, Refused
 from pcsx.shell.crm.printing import show
-
-if TYPE_CHECKING:
-    from lxml import etree
-
-    from pcsx.shell.core.run import Run
-    from pcsx.shell.editing.session import Session
+lazy from pcsx.cib.edit import defaults, properties
+lazy from pcsx.cib.edit.tree import Element as XmlElement
+lazy from pcsx.cib.objects.document import Document
+lazy from pcsx.cib.objects.resources import Template
+lazy from pcsx.shell.change.idempotence import IdempotentSource
+lazy from pcsx.shell.core.run import Run
+lazy from pcsx.shell.core.run import Run as Invocation
+lazy from pcsx.shell.editing.session import Session
+lazy from pcsx.shell.output.constraint_commands import constraint_commands
+lazy from pcsx.shell.output.defaults import defaults_commands
+lazy from pcsx.shell.output.graph import dot, picture_of, svg
+lazy from pcsx.shell.output.resources import resource_commands
 
 FORMATS: Final = ("crm", "xml", "json", "cmd")
 SCHEMA: Final = "pcsx-config/1"
@@ -36,7 +40,7 @@ _COVERED_BY_COMMANDS: Final = (
     "crm_config",
 )
 
-ElementFilter = Callable[[Element], bool]
+type ElementFilter = Callable[[Element], bool]
 
 
 def format_of(text: str, requested: str = "") -> str:
@@ -50,10 +54,6 @@ def format_of(text: str, requested: str = "") -> str:
 
 def scratch_session(run: Run) -> Session:
     """Return a session on an empty configuration in memory, which is never committed."""
-    from pcsx.shell.change.idempotence import IdempotentSource
-    from pcsx.shell.core.run import Run as Invocation
-    from pcsx.shell.editing.session import Session
-
     source = IdempotentSource(run.source, Cib.from_bytes(_EMPTY))
     source.live = False  # it has no running state to keep
     return Session(Invocation(run.argv, source=source))
@@ -71,7 +71,7 @@ def read(run: Run, text: str, format: str) -> Cib:
 def within(cib: Cib, other: Cib) -> Cib:
     """Return *cib* with its configuration section replaced by that of *other*."""
 
-    def change(tree: etree._Element) -> None:
+    def change(tree: XmlElement) -> None:
         old = tree.find("configuration")
         new = other.tree.find("configuration")
         assert old is not None and new is not None, "every document has one"
@@ -123,13 +123,6 @@ def omitted_sections(cib: Cib, format: str) -> list[str]:
 
 def commands(cib: Cib) -> list[str]:
     """Return commands that create the resources, constraints, defaults and properties of *cib*."""
-
-    from pcsx.cib.edit import defaults, properties
-    from pcsx.cib.objects.document import Document
-    from pcsx.cib.objects.resources import Template
-    from pcsx.shell.output.constraint_commands import constraint_commands
-    from pcsx.shell.output.defaults import defaults_commands
-    from pcsx.shell.output.resources import resource_commands
 
     document = Document(cib)
     lines = resource_commands([r for r in document.resources if not isinstance(r, Template)])
@@ -196,8 +189,6 @@ def write_output(run: Run, path: str, text: str) -> None:
 
 def draw(run: Run, configuration: Element, words: list[str]) -> None:
     """Draw *configuration* into the file that *words* name, or to standard output."""
-    from pcsx.shell.output.graph import dot, picture_of, svg
-
     path = words[0] if words else "-"
     extension = path.rpartition(".")[2] if words else "dot"
     if extension not in ("svg", "dot"):

@@ -1,13 +1,11 @@
 """The commands of the level `configure`, such as `show`, `edit` and `commit`."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
-from pcsx.cib.editable import to_xml
+from pcsx.cib.editable import Element, to_xml
 from pcsx.cib.properties.options import CLUSTER
 from pcsx.cib.security.secrets import xml_with_stars
 from pcsx.errors import Conflict, Finding, NotSupported, PcsxError, Refused, did_you_mean
@@ -17,11 +15,16 @@ from pcsx.shell.core.words import split
 from pcsx.shell.crm.lexer import LogicalLine, lines
 from pcsx.shell.crm.reading import READERS, keyword_of
 from pcsx.shell.editing.session import Session, read_file
-
-if TYPE_CHECKING:
-    from pcsx.cib.editable import Element
-    from pcsx.shell.context import Given
-    from pcsx.shell.core.run import Run
+lazy from pcsx.change.rules.advice import REFUSED_IN_CHANGES
+lazy from pcsx.cib.properties.attributes import property_of
+lazy from pcsx.review import verify_configuration
+lazy from pcsx.shell.base import editor
+lazy from pcsx.shell.change.idempotence import require_update
+lazy from pcsx.shell.context import Given
+lazy from pcsx.shell.core.run import Run
+lazy from pcsx.shell.editing.formats import draw
+lazy from pcsx.shell.editing.other_authors import catch_up, follow
+lazy from pcsx.shell.foreign.crm_words import translate_crm_command
 
 _TRIES_MAX: Final = 20
 """Maximum attempts of a commit that conflicts with concurrent changes."""
@@ -84,8 +87,6 @@ class ConfigureLevel:
 
     def unknown(self, word: str) -> Finding:
         """Return the finding for a word that is neither a definition nor a command."""
-        from pcsx.shell.foreign.crm_words import translate_crm_command
-
         hint = did_you_mean([word], [*READERS, *_COMMANDS])
         hint = hint or "To list all commands, run: pcsx configure --help"
         if (other := translate_crm_command(["configure", word])) is not None:
@@ -159,9 +160,6 @@ class ConfigureLevel:
 
     def edit(self, words: list[str]) -> None:
         """Edit the configuration, or the named elements, in a text editor."""
-
-        from pcsx.shell.base import editor
-        from pcsx.shell.editing.other_authors import catch_up
 
         session = self.session
         names = words or session.workspace.names()
@@ -240,8 +238,6 @@ class ConfigureLevel:
 
     def _is_grouped_as(self, words: list[str]) -> bool:
         """Return whether `modgroup` with *words* is already in effect, or `--update` applied it."""
-        from pcsx.shell.change.idempotence import require_update
-
         group = self.session.workspace.find(words[0]) if words else None
         if group is None or group.tag != "group":
             return False
@@ -285,8 +281,6 @@ class ConfigureLevel:
 
     def get_property(self, words: list[str]) -> None:
         """Print the values of cluster properties, or their defaults."""
-        from pcsx.cib.properties.attributes import property_of
-
         names = [word for word in words if word not in ("-t", "--true")]
         if not names:
             raise _usage("get-property")
@@ -299,9 +293,6 @@ class ConfigureLevel:
 
     def verify(self, _: list[str]) -> None:
         """Check the configuration and report any problems. The exit status is 1 on errors."""
-        from pcsx.change.rules.advice import REFUSED_IN_CHANGES
-        from pcsx.review import verify_configuration
-
         findings = [
             entry
             if not entry.subject or entry.subject in entry.text
@@ -324,8 +315,6 @@ class ConfigureLevel:
 
     def graph(self, words: list[str]) -> None:
         """Write a graph of the resources and constraints to a file, or print it in dot format."""
-        from pcsx.shell.editing.formats import draw
-
         if words[:1] == ["dot"]:  # crm accepts the name of the format here
             words = words[1:]
         if len(words) > 1:
@@ -340,8 +329,6 @@ class ConfigureLevel:
         --confirmed, the changes are undone after TIME unless you run config keep. With --rollback,
         they are undone unless their services are healthy in time.
         """
-        from pcsx.shell.editing.other_authors import catch_up, follow
-
         session = self.session
         options = _commit_options(words)
         confirm = None if options.keys() & {"yes", "force"} else self.confirm
@@ -357,7 +344,7 @@ class ConfigureLevel:
                     self._commit_confirmed(confirm)
                 else:
                     session.commit()
-            except (PcsxError, KeyboardInterrupt):
+            except PcsxError, KeyboardInterrupt:
                 follow(session, quietly=True)
                 if was_changed and not session.changed:
                     self.run.note("The changes have been committed.")
@@ -371,8 +358,6 @@ class ConfigureLevel:
 
     def _commit_confirmed(self, confirm: Callable[[Session], bool]) -> bool:
         """Commit once the user confirms the plan; ask again after a concurrent change."""
-        from pcsx.shell.editing.other_authors import catch_up
-
         session = self.session
         tries = 0
         while not session.changed or confirm(session):

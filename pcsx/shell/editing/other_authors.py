@@ -1,10 +1,8 @@
 """Merge what other users have committed into a working copy, and report who changed what."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from contextlib import suppress
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pcsx.cib.editable import unseal
 from pcsx.common.lean import dataclass
@@ -12,11 +10,9 @@ from pcsx.errors import Conflict, PcsxError
 from pcsx.shell.agents.secrets import private_names
 from pcsx.shell.history.changes import format_record, history_of
 from pcsx.shell.preview import change
-
-if TYPE_CHECKING:
-    from pcsx.cib.changes.history import Record
-    from pcsx.cib.document import Cib
-    from pcsx.shell.editing.session import Session
+lazy from pcsx.cib.changes.history import Record
+lazy from pcsx.cib.document import Cib
+lazy from pcsx.shell.editing.session import Session
 
 _LISTED_MAX: Final = 5
 """The maximum number of other users' changes in one message."""

@@ -7,13 +7,13 @@ A `Finding` is an error or a warning. `unseal` converts the immutable `Cib` to a
 tree, and `seal` converts it back.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager, nullcontext
 from copy import copy
-from typing import TYPE_CHECKING, Final
+from typing import Final
+lazy import difflib
+lazy import subprocess
 
 from pcsx.change.facts import PendingChange
 from pcsx.change.intent import Intent, Origin
@@ -39,13 +39,17 @@ from pcsx.shell.crm.printing import show
 from pcsx.shell.crm.reading import plain_agent, read, read_definition
 from pcsx.shell.crm.workspace import Workspace, name_of
 from pcsx.values import parse_bool, parse_role
-
-if TYPE_CHECKING:
-    from pcsx.agents.metadata import AgentDescription
-    from pcsx.agents.names import AgentName
-    from pcsx.review import Review
-    from pcsx.shell.agents.lookup import Agents
-    from pcsx.shell.core.run import Run
+lazy from pcsx.agents.metadata import AgentDescription
+lazy from pcsx.agents.names import AgentName, parse_agent
+lazy from pcsx.change.preserve import keep_running_state
+lazy from pcsx.cib.changes.equivalence import is_like
+lazy from pcsx.cib.edit.checks import helper_ids
+lazy from pcsx.review import Review, review_change
+lazy from pcsx.shell.agents.lookup import Agents
+lazy from pcsx.shell.change.waiting import wait_for_wanted
+lazy from pcsx.shell.core.run import Run
+lazy from pcsx.shell.history.lasting import without_temporary_changes
+lazy from pcsx.shell.preview import change
 
 _PREFERRED_PROVIDERS: Final = ("heartbeat", "pacemaker")
 _FILTER_TIMEOUT_S: Final = 60.0
@@ -125,7 +129,6 @@ class Session:
         private = private_names(self.run, self.base, self.document())
         before = show(unseal(self.base), masked=True, private=private, brief=True).splitlines()
         after = self.text(masked=True, brief=True).splitlines()
-        import difflib  # slow to load and rarely needed
 
         lines = difflib.unified_diff(before, after, "committed", "changed", lineterm="")
         text = "\n".join(lines)
@@ -145,8 +148,6 @@ class Session:
 
     def review(self, base: Cib | None = None, new: Cib | None = None) -> Review:
         """Return the verdict on the `pending` change."""
-        from pcsx.review import review_change
-
         self._last_review = review_change(self.pending(base, new))
         return self._last_review
 
@@ -197,8 +198,6 @@ class Session:
     def _wait(self) -> None:
         """With `--wait`, wait for the committed state; raise if the cluster does not reach it."""
         if self.run.wait_s is not None or self.run.verification:
-            from pcsx.shell.change.waiting import wait_for_wanted
-
             self.run.mark_no_change()
             wait_for_wanted(self.run)
 
@@ -293,9 +292,6 @@ class Session:
 
         If it differs, `--update` updates it; without that option, `Different` is raised.
         """
-        from pcsx.cib.changes.equivalence import is_like
-        from pcsx.shell.preview import change
-
         if not self.workspace.has(definition):
             return False
 
@@ -377,8 +373,6 @@ class Session:
         self.intent |= intent
 
     def _put_state_back(self, before: Cib) -> None:
-        from pcsx.change.preserve import keep_running_state
-
         if not self.run.source.live or (document := self.document()) == before:
             return
         notes: list[Finding] = []
@@ -460,8 +454,6 @@ class Session:
 
     def agents(self) -> Agents:
         """Return the catalog of installed agents, which is created on first use."""
-        from pcsx.shell.agents.lookup import Agents
-
         if self._agents is None:
             self._agents = Agents(self.run)
         return self._agents
@@ -546,8 +538,6 @@ class Session:
 
     def save(self, path: str, *, xml: bool, names: Sequence[str] = ()) -> None:
         """Write the copy, or the elements *names*, to a file, including secrets."""
-        from pcsx.shell.history.lasting import without_temporary_changes
-
         saved = copy(self)
         document = self.document()
         if (lasting := without_temporary_changes(self.run, document)) is not document:
@@ -574,8 +564,6 @@ class Session:
 
     def filter(self, program: str, names: Sequence[str]) -> None:
         """Pipe the text of *names*, or of everything, through the shell command *program*."""
-        import subprocess  # slow to load and rarely needed
-
         names = list(names) or self.workspace.names()
         text = self.text(self.wanted(names))
         try:
@@ -639,7 +627,6 @@ class Session:
 
         if self.workspace.find(CHECKER_CLONE) is None:
             return None
-        from pcsx.cib.edit.checks import helper_ids
 
         helpers = {CHECKER, *helper_ids(self.document())}
         # An administrator's constraint on them could not be loaded without them.
@@ -733,8 +720,6 @@ def _is_same_definition(old: Element, new: Element) -> bool:
 
 
 def _agent_of(element: Element) -> AgentName | None:
-    from pcsx.agents.names import parse_agent
-
     words = (element.get("class"), element.get("provider"), element.get("type"))
     return parse_agent(":".join(word for word in words if word))
 

@@ -4,8 +4,6 @@ A line is `name = value`; the lines after `ticket = "NAME"` belong to that ticke
 to the line below it, and is kept with it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import field

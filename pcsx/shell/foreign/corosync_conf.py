@@ -4,8 +4,6 @@ A configuration is a tree of sections with keys; tables map pcs's options to the
 does not use the file. It is for clusters that run pcsx on top of Corosync, and for comparisons.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import re
 from collections.abc import Iterator, Mapping, Sequence

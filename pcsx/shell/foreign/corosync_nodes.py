@@ -1,7 +1,5 @@
 """Read the nodes from a corosync.conf, with the names that they have in Pacemaker."""
 
-from __future__ import annotations
-
 import ipaddress
 from collections.abc import Iterator, Mapping
 

@@ -1,7 +1,5 @@
 """Converts Corosync's token timeout to the failure timeout."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

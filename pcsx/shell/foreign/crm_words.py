@@ -5,8 +5,6 @@ words, `$1`, `$2`… one word each, and `$r` and `$n` a resource and a node, whi
 first matching rule is applied, and its result is translated again.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from functools import cache

@@ -1,7 +1,5 @@
 """The messages of pcs and crmsh when no cluster is running, which scripts and roles look for."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

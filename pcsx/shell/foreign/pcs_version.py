@@ -1,7 +1,5 @@
 """The version that pcsx reports to programs that call it as `pcs`."""
 
-from __future__ import annotations
-
 from typing import Final
 
 PCS_VERSION: Final = "0.11.5"

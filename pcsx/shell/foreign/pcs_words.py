@@ -1,7 +1,5 @@
 """Translate commands of pcs 0.9, 0.10 and 0.12 to those of 0.11, for guides and scripts."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import islice, takewhile
 from typing import Final, NamedTuple

@@ -5,8 +5,6 @@ There are two kinds. If another command achieves the goal, the stub names it and
 status 0, provided that this node is in a cluster.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Final
 
@@ -14,11 +12,12 @@ from pcsx.change.intent import Intent
 from pcsx.errors import NotSupported
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import FLAGS, IGNORED, VALUES, Command, CommandGroup
+lazy from pcsx.protocol import GetStatus
 
 ANY: Final = dict.fromkeys((*FLAGS, *VALUES), IGNORED)
 """Commands that do nothing accept every option that a script may give."""
 
-_Body = Callable[[Run, list[str]], None]
+type _Body = Callable[[Run, list[str]], None]
 
 
 def register(level: CommandGroup, texts: Mapping[str, tuple[str, str]]) -> None:
@@ -35,8 +34,6 @@ def register_no_ops(level: CommandGroup, texts: Mapping[str, str]) -> None:
 
 def report_no_op(run: Run, text: str) -> None:
     """Print *text*, which explains why nothing has to be done; raises if there is no cluster."""
-    from pcsx.protocol import GetStatus
-
     run.live_only("it requires a running cluster")
     run.source.call(GetStatus())
     run.mark_no_change()

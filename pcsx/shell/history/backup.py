@@ -3,8 +3,6 @@
 The archive is a compressed tar file with the CIB and a JSON file that identifies the cluster.
 """
 
-from __future__ import annotations
-
 import bz2
 import gzip
 import io
@@ -24,6 +22,8 @@ from pcsx.cib.pacemaker.upgrade import read_document
 from pcsx.errors import Failed, Finding, Refused
 from pcsx.shell.core.run import Run
 from pcsx.shell.history.lasting import without_temporary_changes
+lazy from pcsx.cib.edit import properties
+lazy from pcsx.cib.state.status import bare
 
 DOCUMENT: Final = "cib.xml"
 MANIFEST: Final = "backup.json"
@@ -57,9 +57,6 @@ _ARCHIVE_ERRORS: Final = (
 
 def pack_backup(run: Run) -> bytes:
     """Return the archive of the configuration that *run* works on."""
-    from pcsx.cib.edit import properties
-    from pcsx.cib.state.status import bare
-
     cib = bare(without_temporary_changes(run, run.cib()))
     manifest = {
         "schema": SCHEMA,

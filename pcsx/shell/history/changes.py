@@ -3,31 +3,23 @@
 A `Record` is one entry of the history; its `name` is the number that users type.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import datetime
-from typing import TYPE_CHECKING
 
 from pcsx.text.redact import redacted_command
-
-if TYPE_CHECKING:
-    from pcsx.cib.changes.history import ChangeHistory, Record
-    from pcsx.shell.core.run import Run
+lazy from pcsx.cib.changes.history import ChangeHistory, Record
+lazy from pcsx.shell.agents.secrets import private_in
+lazy from pcsx.shell.core.run import Run
+lazy from pcsx.shell.preview import change
 
 
 def option_names(run: Run) -> dict[str, str]:
     """Return the names of the options that are not private, by the id of their `nvpair`."""
-    from pcsx.shell.agents.secrets import private_in
-    from pcsx.shell.preview import change
-
     return change.option_names(run.cib(), private_in(run, run.cib()))
 
 
 def history_of(run: Run) -> ChangeHistory:
     """Return the history of the configuration that *run* works on."""
-    from pcsx.cib.changes.history import ChangeHistory
-
     return ChangeHistory(run.source.changes())
 
 

@@ -4,10 +4,6 @@ Nothing would revert them after a restore, so a backup taken during a restart wo
 for good.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from pcsx.cib.changes.history import ChangeHistory
 from pcsx.cib.changes.patch import rebase
 from pcsx.cib.changes.replica import Change
@@ -16,9 +12,7 @@ from pcsx.cib.document import Cib, Version
 from pcsx.cib.security.secrets import starred_names
 from pcsx.errors import NotAuthorised
 from pcsx.protocol import Changes
-
-if TYPE_CHECKING:
-    from pcsx.shell.core.run import Run
+lazy from pcsx.shell.core.run import Run
 
 
 def without_temporary_changes(run: Run, cib: Cib) -> Cib:

@@ -3,20 +3,16 @@
 `pcsx history`, `pcsx why` and the web UI show these events.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import replace
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pcsx.common.history_model import EventJson, EventKind, EventTask, HistoryPage
 from pcsx.errors import Failed
 from pcsx.protocol import GetEvents
 from pcsx.text.typed_json import decode
-
-if TYPE_CHECKING:
-    from pcsx.shell.core.run import Run
+lazy from pcsx.shell.core.run import Run
 
 NO_HISTORY: Final = HistoryPage(
     events=[],

@@ -5,8 +5,6 @@ reconstructed from the scheduler decisions that nodes store: each has its input 
 actions that followed.
 """
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence

@@ -7,8 +7,6 @@ package managers overwrite the link, so there a systemd path unit displaces the 
 Each name points to a program at every moment, and an interrupted change can be repeated or undone.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

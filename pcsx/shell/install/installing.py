@@ -4,8 +4,6 @@ A wheel ships them below its prefix (data-files in `pyproject.toml`), and a chec
 own directories. The Debian package installs them itself.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import shlex

@@ -3,8 +3,6 @@
 The daemon that is asked may be of the previous release.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import NamedTuple
 

@@ -5,8 +5,6 @@ stops, and no other node takes them over. The new daemon probes them. Nodes rest
 (`cib/edit/restarts.py`), and only if the others keep quorum (`restart_blockers.py`).
 """
 
-from __future__ import annotations
-
 import contextlib
 import time
 from collections.abc import Callable

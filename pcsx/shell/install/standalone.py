@@ -3,8 +3,6 @@
 A *runtime* is the directory with one build's Python and libraries (`contrib/onefile/launcher.c`).
 """
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import os

@@ -1,7 +1,5 @@
 """Check that only root can change the code that a unit runs as root."""
 
-from __future__ import annotations
-
 import os
 import site
 import stat
@@ -72,7 +70,7 @@ def _describe_exposure(path: Path, *, is_passed: bool = False) -> str:
     """Return who else can write to *path*. If it *is_passed*, adding an entry does no harm."""
     try:
         status = path.lstat()
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return _describe_exposure(path.parent)  # whoever can write there can create it
 
     mode = status.st_mode

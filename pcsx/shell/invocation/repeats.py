@@ -1,7 +1,5 @@
 """Recommend `--idempotent` when a command fails because its object already exists."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

@@ -1,21 +1,22 @@
 """Print how a command has ended: its error, the preview of a dry run, or the object of `--json`."""
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Callable
 from datetime import datetime
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pcsx.errors import NoCluster, PcsxError, Refused, Severity
 from pcsx.shell.core.run import Run
 from pcsx.text.redact import redacted, redacted_value
-
-if TYPE_CHECKING:
-    from pcsx.cib.document import Cib
-    from pcsx.shell.base.envelope_model import Envelope
-    from pcsx.shell.preview.change import Difference, PlanStep
+lazy from pcsx.cib.document import Cib
+lazy from pcsx.shell.agents.secrets import private_names
+lazy from pcsx.shell.base.envelope import add_result, new_envelope
+lazy from pcsx.shell.base.envelope_model import Envelope
+lazy from pcsx.shell.base.error_text import error_lines
+lazy from pcsx.shell.foreign.not_running import STATUS, not_running, pacemaker_hint
+lazy from pcsx.shell.preview import change
+lazy from pcsx.shell.preview.change import Difference, PlanStep
 
 WOULD_CHANGE: Final = 2
 """The exit status of a dry run with `--exit-code` that would change something."""
@@ -39,8 +40,6 @@ def finish(run: Run, error: PcsxError | None) -> int:
     elif error is not None:
         _print_error(run, error)
     elif run.flag("dry-run") and run.before is not None:
-        from pcsx.shell.preview import change
-
         run.print("\n".join(change.outlook_lines(*_difference_and_plan(run, run.before))))
     sys.stdout.flush()
     return status
@@ -49,8 +48,6 @@ def finish(run: Run, error: PcsxError | None) -> int:
 def print_bug(run: Run, text: str) -> None:
     """Report a bug in pcsx."""
     if run.as_json:
-        from pcsx.shell.base.envelope import new_envelope
-
         value = {"code": "internal-error", "message": text, "hint": "", "facts": {}}
         envelope = new_envelope(exit_status=BUG, changed=run.has_acted)
         print(json.dumps({**envelope, "ok": False, "error": value}))
@@ -60,8 +57,6 @@ def print_bug(run: Run, text: str) -> None:
 
 def _report_no_cluster(run: Run, error: NoCluster) -> int:
     """Add what users of Pacemaker, pcs and crm expect to *error*, and return the exit status."""
-    from pcsx.shell.foreign.not_running import STATUS, not_running, pacemaker_hint
-
     if run.is_live and (hint := pacemaker_hint()):
         error.advice = hint
     if text := not_running(run.argv):
@@ -71,8 +66,6 @@ def _report_no_cluster(run: Run, error: NoCluster) -> int:
 
 
 def _print_error(run: Run, error: PcsxError) -> None:
-    from pcsx.shell.base.error_text import error_lines
-
     sys.stdout.flush()
     for line in error_lines(error, run.private):
         print(run.reword(line), file=sys.stderr)
@@ -91,9 +84,6 @@ def _specific_codes(error: PcsxError) -> list[str]:
 
 def _difference_and_plan(run: Run, before: Cib) -> tuple[Difference, list[PlanStep]]:
     """Return the difference that all changes made and, in a dry run, the planned actions."""
-    from pcsx.shell.agents.secrets import private_names
-    from pcsx.shell.preview import change
-
     after = run.cib()
     steps = []
     if run.flag("dry-run"):
@@ -102,8 +92,6 @@ def _difference_and_plan(run: Run, before: Cib) -> tuple[Difference, list[PlanSt
 
 
 def _json_result(run: Run, error: PcsxError | None, status: int) -> Envelope:
-    from pcsx.shell.base.envelope import add_result, new_envelope
-
     envelope = new_envelope(
         exit_status=status,
         changed=run.has_acted if error is not None else run.changed,
@@ -114,8 +102,6 @@ def _json_result(run: Run, error: PcsxError | None, status: int) -> Envelope:
         envelope["ok"] = False
         envelope["error"] = redacted_value(error.to_json(), run.private)
     elif run.before is not None:
-        from pcsx.shell.preview import change
-
         preview = change.as_json(*_difference_and_plan(run, run.before))
         envelope["diff"] = preview["diff"]
         envelope["plan"] = preview["plan"]

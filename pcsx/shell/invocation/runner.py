@@ -4,14 +4,14 @@ Both the program and each line of the interactive shell run through `run_guarded
 exception is a bug, and its traceback is written to a report file.
 """
 
-from __future__ import annotations
-
 import contextlib
 import io
 import os
 import sys
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, Final
+from typing import Final
+lazy import tempfile
+lazy import traceback
 
 import click
 
@@ -23,9 +23,17 @@ from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.run import Run, Verifier
 from pcsx.shell.core.words import split_leading
 from pcsx.shell.invocation.result import BUG, finish, print_bug
-
-if TYPE_CHECKING:
-    from pcsx.cib.document import Cib
+lazy from pcsx.cib.document import Cib
+lazy from pcsx.cib.pacemaker.of_pacemaker import pacemaker_version
+lazy from pcsx.shell.change.dry_run import preview_request
+lazy from pcsx.shell.change.idempotence import resolve_idempotent
+lazy from pcsx.shell.change.waiting import wait_for_wanted
+lazy from pcsx.shell.foreign.crm_words import translate_crm_command
+lazy from pcsx.shell.foreign.pcs_words import translate_pcs_command
+lazy from pcsx.shell.invocation.repeats import recommend_idempotent
+lazy from pcsx.shell.pacemaker.access import open_read_only
+lazy from pcsx.shell.pacemaker.check import warn_of_new_risks
+lazy from pcsx.shell.procedures.rollback import Verification
 
 _SYNTAX_ERROR_CODES: Final = frozenset(
     ("unknown-command", "usage", "operation-name", "operation-option")
@@ -71,8 +79,6 @@ def run_words(root: click.Group, argv: Sequence[str], admit: Admit | None = None
 def admit_source(run: CommandContext) -> None:
     """Restrict *run* to reading if it is about a running Pacemaker, or about its report."""
     if run.flag("pacemaker") or (run.option("f") and is_directory_or_packed(run.option("f"))):
-        from pcsx.shell.pacemaker.access import open_read_only
-
         open_read_only(run)
 
 
@@ -84,8 +90,6 @@ def _translate_foreign_command(run: Run, refused: Refused | click.UsageError) ->
     has_tried_change = run.changed is not None
     if not is_syntax_error or has_tried_change:
         raise refused
-    from pcsx.shell.foreign.crm_words import translate_crm_command
-    from pcsx.shell.foreign.pcs_words import translate_pcs_command
 
     pcs_words = translate_pcs_command(run.argv)
     words = pcs_words or translate_crm_command(run.argv)
@@ -126,8 +130,6 @@ def run_guarded(run: Run, work: Callable[[Run], object]) -> int:
 
 def begin_verification(run: Run) -> Verifier | None:
     """Return what verifies the changes with `--rollback`, and those that are unchecked."""
-    from pcsx.shell.procedures.rollback import Verification
-
     if Intent.WAITS_ITSELF in run.intent:  # half of a node's removal must not be undone
         if run.rollback_s:
             run.warn("--rollback has no effect on this command.")
@@ -145,8 +147,6 @@ def _run_and_finish(run: Run, work: Callable[[Run], object]) -> int:
         if run.flag("dry-run") and run.changed and run.wanted.before and not run.is_live:
             _preview_failovers(run, run.wanted.before)
         if run.wait_s is not None or run.verification:
-            from pcsx.shell.change.waiting import wait_for_wanted
-
             wait_for_wanted(run)
     except PcsxError as error:
         if any("\u00a0" in word for word in run.argv):
@@ -157,7 +157,7 @@ def _run_and_finish(run: Run, work: Callable[[Run], object]) -> int:
         return finish(run, error)
     except click.ClickException as error:
         return finish(run, Usage(error.format_message()))
-    except (click.Abort, KeyboardInterrupt):
+    except click.Abort, KeyboardInterrupt:
         finish(run, None)
         print("Interrupted.", file=sys.stderr)
         return 130
@@ -169,11 +169,7 @@ def _run_and_finish(run: Run, work: Callable[[Run], object]) -> int:
 
 
 def _preview_failovers(run: Run, before: Cib) -> None:
-    from pcsx.cib.pacemaker.of_pacemaker import pacemaker_version
-
     if run.is_read_only or pacemaker_version(before):
-        from pcsx.shell.pacemaker.check import warn_of_new_risks
-
         warn_of_new_risks(run, before)
 
 
@@ -184,11 +180,8 @@ def _run_with_retries(run: Run, work: Callable[[Run], object]) -> None:
             work(run)
             return
         except PcsxError as original_error:
-            if run.flag("dry-run"):
-                from pcsx.shell.change.dry_run import preview_request
-
-                if preview_request(run, original_error):
-                    return
+            if run.flag("dry-run") and preview_request(run, original_error):
+                return
             may_be_done = run.flag("idempotent") and not run.was_overtaken
             error = (
                 resolve_if_idempotent(run, original_error, work) if may_be_done else original_error
@@ -197,8 +190,6 @@ def _run_with_retries(run: Run, work: Callable[[Run], object]) -> None:
             return
         can_retry = run.was_overtaken and attempts_left > 0 and not run.has_acted
         if not can_retry:
-            from pcsx.shell.invocation.repeats import recommend_idempotent
-
             raise recommend_idempotent(run, error)
 
         run.progress({"text": "The configuration has changed meanwhile. Starting again."})
@@ -209,7 +200,6 @@ def resolve_if_idempotent(
     run: Run, error: PcsxError, work: Callable[[Run], object]
 ) -> PcsxError | None:
     """Return *error*, or None if `--idempotent` finds that the requested state exists already."""
-    from pcsx.shell.change.idempotence import resolve_idempotent
 
     def rerun_silently(trial: Run) -> None:
         with contextlib.redirect_stdout(io.StringIO()), contextlib.redirect_stderr(io.StringIO()):
@@ -223,9 +213,6 @@ def resolve_if_idempotent(
 
 def report_bug(bug: Exception, run: Run) -> int:
     """Write the details of *bug* to a file, print one line that names it, and return the status."""
-    import tempfile
-    import traceback
-
     if run.flag("debug"):
         traceback.print_exception(bug)
     with tempfile.NamedTemporaryFile(

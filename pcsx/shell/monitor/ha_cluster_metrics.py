@@ -3,8 +3,6 @@
 Dashboards that were built for Pacemaker clusters then work unchanged. *value* is the JSON status.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime

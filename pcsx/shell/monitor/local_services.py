@@ -4,8 +4,6 @@ For each answer, the leader confirms that this node is up to date, so that an is
 traffic. The state itself is recomputed only when it has changed.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Iterator, Sequence

@@ -5,12 +5,10 @@ gap. No series appears twice: the instances of a clone differ by node, or are co
 `reserve` is the JSON name for failover readiness, and its state `whole` means no known problem.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime
 from math import isinf
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pcsx.catalog.model import parse_key
 from pcsx.catalog.tables import VOLUME_AGENTS
@@ -29,11 +27,9 @@ from pcsx.common.status_model import (
     StatusPrimitive,
     leaves,
 )
+lazy from pcsx.shell.web.incidents import IncidentJson, ServiceOutage
 
-if TYPE_CHECKING:
-    from pcsx.shell.web.incidents import IncidentJson, ServiceOutage
-
-Sample = tuple[dict[str, str], object]
+type Sample = tuple[dict[str, str], object]
 
 STATES: Final = ("online", "standby", "maintenance", "pending", "unclean")
 

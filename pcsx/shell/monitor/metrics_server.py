@@ -1,7 +1,5 @@
 """The HTTP server of `pcsx metrics --listen`: Prometheus metrics and load balancer checks."""
 
-from __future__ import annotations
-
 import contextlib
 import ipaddress
 import socket
@@ -26,7 +24,7 @@ CONTENT_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
 REQUEST_S: Final = 10
 """Longest time that a client may take to send its request, in seconds."""
 
-Failovers = Sequence[IncidentJson]
+type Failovers = Sequence[IncidentJson]
 
 
 def place_of(listen: str, option: str = "listen", default_port: int = PORT) -> tuple[str, int]:

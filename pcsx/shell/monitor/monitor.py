@@ -3,8 +3,6 @@
 `screen.py` generates the text. This module has the polling, the key bindings and their commands.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Sequence
 from dataclasses import replace

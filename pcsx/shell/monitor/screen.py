@@ -4,8 +4,6 @@ These are pure functions from the cluster state and the view settings to styled 
 displays them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Final
@@ -14,7 +12,7 @@ from pcsx.common.lean import dataclass
 from pcsx.common.status_model import Status, StatusNode, StatusResource, leaves
 from pcsx.shell.output.status import headline, summary_line
 
-Row = tuple[str, str]
+type Row = tuple[str, str]
 """A style (empty, `title`, `good`, `warning`, `critical`, `chosen`) and a line of text."""
 
 _FRAME_ROWS: Final = 4

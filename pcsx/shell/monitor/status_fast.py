@@ -5,17 +5,18 @@ It must start quickly, so it never imports click, lxml or the scheduler; measure
 and gives the same output.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Sequence
+lazy import json
+lazy from typing import Final, TypeGuard
+
+lazy from pcsx.common.status_model import StateReply
+lazy from pcsx.shell.base.envelope import add_result, new_envelope
+lazy from pcsx.shell.output.status import failed_units, is_brief, screen, signs, status_lines
+lazy from pcsx.tools.local.launcher import answered
 
 TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from typing import Final, TypeGuard
-
-    from pcsx.common.status_model import StateReply
 
 _FLAGS: Final = ("--json", "--full", "--hide-inactive")
 _COPIES: Final = ("PCSX_SHADOW", "CIB_shadow", "CIB_file")
@@ -37,11 +38,10 @@ def main(words: Sequence[str]) -> int | None:
         return None
     try:
         answer = _request_state(hide_inactive="--hide-inactive" in flags)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
     if answer is None:
         return None
-    from pcsx.shell.output.status import failed_units
 
     if "--json" not in flags and failed_units(answer["state"]):
         return None  # the normal command also fetches their last output
@@ -55,8 +55,6 @@ def main(words: Sequence[str]) -> int | None:
 
 
 def _text(answer: StateReply, flags: Sequence[str]) -> str:
-    from pcsx.shell.output.status import is_brief, screen, signs, status_lines
-
     state = answer["state"]
     if is_brief() and not flags:
         return "\n".join(screen(state, signs=signs()))
@@ -64,9 +62,6 @@ def _text(answer: StateReply, flags: Sequence[str]) -> str:
     text = "\n".join(lines)
     if "--json" not in flags:
         return text
-    import json
-
-    from pcsx.shell.base.envelope import add_result, new_envelope
 
     envelope = add_result(new_envelope(exit_status=0, changed=None), state, text)
     return json.dumps(envelope, ensure_ascii=False)
@@ -85,8 +80,6 @@ def _may_use_file() -> bool:
 
 def _request_state(*, hide_inactive: bool) -> StateReply | None:
     """Return the local daemon's answer, or None if it is busy or from an older release."""
-    from pcsx.tools.local.launcher import answered
-
     answer = answered({"do": "state", "hide_inactive": hide_inactive}).get("ok")
     return answer if _has_status(answer) else None
 

@@ -1,10 +1,8 @@
 """Run the health checks of a resource once, on the nodes where they apply."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pcsx.cib.resources.health_checks import CHECKER, CHECKER_AGENT, ConfiguredCheck, configured
 from pcsx.common.lean import dataclass
@@ -12,9 +10,7 @@ from pcsx.errors import Failed, NotAuthorised, Refused
 from pcsx.pe.health.checks import instances_on
 from pcsx.pe.read.working_set import working_set
 from pcsx.protocol import RunAgent
-
-if TYPE_CHECKING:
-    from pcsx.shell.context import CommandContext
+lazy from pcsx.shell.context import CommandContext
 
 STARTUP_MS: Final = 20_000
 """Extra time for starting the program that runs a check, in ms."""

@@ -3,8 +3,6 @@
 `pcsx cluster check` reports them.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC, datetime
 

@@ -1,7 +1,5 @@
 """Ask the nodes' file services about the files that follow a service, and have them copied."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Final
 

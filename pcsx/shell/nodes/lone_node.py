@@ -6,20 +6,13 @@ a node the confirmation forces a new cluster, which the partner must then rejoin
 *solo* is the part of the daemon's status that describes a node running without its partner.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from pcsx.shell.core.run import Run
-
-if TYPE_CHECKING:
-    from pcsx.common.status_model import SoloNode
+lazy from pcsx.common.status_model import SoloNode
+lazy from pcsx.protocol import ClusterForceNew, ConfirmFence, GetStatus
 
 
 def solo_status(run: Run) -> SoloNode | None:
     """Return the `solo` status, which is None unless this node has lost its partner."""
-    from pcsx.protocol import GetStatus
-
     return run.source.call(GetStatus())["cluster"]["fencing"].get("solo")
 
 
@@ -39,8 +32,6 @@ def warn_of_new_cluster(run: Run, solo: SoloNode) -> None:
 
 def confirm_off(run: Run, node: str, solo: SoloNode | None) -> dict[str, object]:
     """Record that *node* is powered off, print the result, and return the daemon's response."""
-    from pcsx.protocol import ClusterForceNew, ConfirmFence
-
     is_forced = has_started_without(solo, node)
     response = run.source.call(ClusterForceNew((node,)) if is_forced else ConfirmFence(node))
     run.mark_changed()

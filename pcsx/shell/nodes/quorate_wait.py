@@ -1,7 +1,5 @@
 """`pcsx status wait`: wait until this node has quorum and the cluster is idle."""
 
-from __future__ import annotations
-
 import time
 from typing import Final
 
@@ -28,7 +26,7 @@ def wait_until_quorate_and_idle(run: Run, limit_s: float) -> None:
         if not (reason := missing_quorum(run.source.call)):
             try:
                 run.settle(max(remaining_s, POLL_S))
-            except (TimedOut, NoQuorum):
+            except TimedOut, NoQuorum:
                 if not missing_quorum(run.source.call):
                     raise
             else:

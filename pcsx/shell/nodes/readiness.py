@@ -3,8 +3,6 @@
 `pcsx cluster check` and the recipes use this.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Final
 

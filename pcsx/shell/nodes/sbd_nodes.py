@@ -3,19 +3,15 @@
 A reader is the service that watches the shared disks for a fencing message to its node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pcsx.cib.validation.unsupported_agents import reader_reports
 from pcsx.client import Client
 from pcsx.errors import Failed, PcsxError
 from pcsx.protocol import RunAgent
 from pcsx.system.polling import poll
-
-if TYPE_CHECKING:
-    from pcsx.shell.core.run import Run
+lazy from pcsx.shell.core.run import Run
 
 _AGENT: Final = "ocf:pcsx:sbd"
 _TASK_TIMEOUT_S: Final = 180

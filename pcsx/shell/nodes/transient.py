@@ -3,8 +3,6 @@
 Fail counts and a temporary standby are such attributes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from pcsx.cib.document import Cib

@@ -1,11 +1,6 @@
 """The actions of a transition as JSON."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from pcsx.pe.transition import GraphAction
+lazy from pcsx.pe.transition import GraphAction
 
 
 def action_json(action: GraphAction) -> dict[str, object]:

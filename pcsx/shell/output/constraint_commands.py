@@ -1,7 +1,5 @@
 """Render constraints as the pcs commands that create them (`--output-format=cmd`)."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Sequence
 

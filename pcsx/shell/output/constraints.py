@@ -4,12 +4,9 @@ In this module, *ids* means that ids are shown (`--full`), and *show_expired* th
 expired rules are included (`--all`).
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Sequence
 from dataclasses import fields
-from typing import TYPE_CHECKING
 
 from pcsx.cib.objects.constraints import (
     ColocationConstraint,
@@ -24,9 +21,9 @@ from pcsx.shell.base.called import is_called
 from pcsx.shell.output.pairs import indented
 from pcsx.shell.output.rules import has_expired, rule_lines
 from pcsx.values import parse_role, parse_score
-
-if TYPE_CHECKING:
-    from pcsx.shell.core.run import Run
+lazy from pcsx.shell.core.run import Run
+lazy from pcsx.shell.output.constraint_commands import constraint_commands
+lazy from pcsx.shell.output.rule_json import rule_object
 
 TITLES = {
     "rsc_location": "Location Constraints",
@@ -95,8 +92,6 @@ def _print_machine_format(run: Run, constraints: Iterable[Constraint]) -> bool:
     if form == "json":
         run.print(json.dumps(constraints_object(constraints)))
     elif form == "cmd":
-        from pcsx.shell.output.constraint_commands import constraint_commands
-
         run.print(";\n".join(constraint_commands(list(constraints))))
     return form != "text"
 
@@ -372,8 +367,6 @@ def constraints_object(constraints: Iterable[Constraint]) -> dict[str, object]:
 
 
 def _constraint_object(constraint: Constraint) -> dict[str, object]:
-    from pcsx.shell.output.rule_json import rule_object
-
     result: dict[str, object] = {}
     for item in fields(constraint):
         if item.name not in ("sets", "rules", "extra"):

@@ -1,7 +1,5 @@
 """Warnings that the command line and the web UI share."""
 
-from __future__ import annotations
-
 from typing import Final
 
 OFF_WARNING: Final = (

@@ -1,11 +1,8 @@
 """Default values of resources and operations, as text, commands and JSON."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
 
 from pcsx.cib.edit import defaults
 from pcsx.cib.objects.document import Document
@@ -13,15 +10,12 @@ from pcsx.cib.objects.nvpairs import NvBlock
 from pcsx.shell.agents.secrets import shown_cib
 from pcsx.shell.output.pairs import indented, pair_text, pair_word, pairs_of
 from pcsx.shell.output.rules import condition_words, has_expired, is_not_yet_in_effect, rule_lines
-
-if TYPE_CHECKING:
-    from pcsx.shell.core.run import Run
+lazy from pcsx.shell.core.run import Run
+lazy from pcsx.shell.output.resources import block_object
 
 
 def show_defaults(run: Run, kind: str) -> None:
     """Show the defaults of *kind* (`rsc_defaults` or `op_defaults`)."""
-    from pcsx.shell.output.resources import block_object
-
     document = Document(shown_cib(run))
     blocks = document.rsc_defaults if kind == defaults.RESOURCES else document.op_defaults
     value = {"instance_attributes": [], "meta_attributes": [block_object(b) for b in blocks]}

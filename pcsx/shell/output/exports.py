@@ -1,7 +1,5 @@
 """Render alerts, tags and cluster properties for `--output-format=json` and `cmd`, as pcs does."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from collections.abc import Iterable, Mapping, Sequence

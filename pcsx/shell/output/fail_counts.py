@@ -1,7 +1,5 @@
 """The fail counts in the status section, as records."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from pcsx.cib.document import Cib

@@ -4,8 +4,6 @@ An order is an arrow that points down, to the resource that starts later. A colo
 line without an arrow. Each box shows the kind of resource and its members.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from html import escape
 from itertools import pairwise

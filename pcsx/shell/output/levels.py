@@ -1,7 +1,5 @@
 """Fencing levels as text, as the commands that create them, and as JSON."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Sequence
 

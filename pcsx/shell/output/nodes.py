@@ -1,7 +1,5 @@
 """Nodes as JSON, in the form that callers of pcs read, and as the commands that set attributes."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Access lists, alerts and tags, as text and as JSON."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from pcsx.cib.document import Cib
@@ -9,6 +7,7 @@ from pcsx.cib.objects.document import Document
 from pcsx.cib.objects.nvpairs import NvBlock
 from pcsx.cib.objects.others import Alert, Recipient
 from pcsx.shell.output.pairs import pair_text, pairs_of
+lazy from pcsx.cib.edit import read
 
 _DISABLED = "disabled, run 'pcs acl enable' to enable"
 
@@ -112,8 +111,6 @@ def alert_objects(cib: Cib) -> list[dict[str, object]]:
 
 def tag_lines(cib: Cib) -> list[str]:
     """Return tags as lines."""
-    from pcsx.cib.edit import read
-
     lines = []
     for id, ids in read.tags(cib).items():
         lines += [id, *(f"  {name}" for name in ids)]

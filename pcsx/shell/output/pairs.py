@@ -1,7 +1,5 @@
 """Format `name=value` pairs for people and for shell commands, with the necessary quoting."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """Cluster properties as JSON, in the form that callers of pcs read."""
 
-from __future__ import annotations
-
 import json
 
 from pcsx.cib.document import Cib

@@ -1,7 +1,5 @@
 """Answer `pcsx status query resource`: one question about the state of one resource."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Final

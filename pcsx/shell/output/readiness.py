@@ -4,13 +4,11 @@
 the fencing of each node, it has a verdict (`answer`): tested, checked, unverified or will-fail.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
+lazy from pcsx.common.readiness_model import NodeRating, Readiness
+
 TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from pcsx.common.readiness_model import NodeRating, Readiness
 
 
 def hint_lines(readiness: Readiness, *, has_problems: bool) -> Iterator[str]:

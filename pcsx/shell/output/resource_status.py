@@ -1,9 +1,6 @@
 """The output of `resource status` and `stonith status`: which resources run where."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
 
 from pcsx.cib.edit import read
 from pcsx.errors import Failed
@@ -12,17 +9,14 @@ from pcsx.pe.output.report import is_active, resource_lines
 from pcsx.shell.core import args
 from pcsx.shell.output.running import read_now, resources_named
 from pcsx.status.build import resource_object
-
-if TYPE_CHECKING:
-    from pcsx.shell.core.run import Run
+lazy from pcsx.cib.edit import levels
+lazy from pcsx.shell.core.run import Run
+lazy from pcsx.shell.output.levels import level_lines
+lazy from pcsx.shell.output.pairs import indented
 
 
 def show_running(run: Run, words: Sequence[str], *, stonith: bool) -> None:
     """Show which resources run on which nodes: all, or the resource or tag in *words*."""
-    from pcsx.cib.edit import levels
-    from pcsx.shell.output.levels import level_lines
-    from pcsx.shell.output.pairs import indented
-
     names, options = args.leading_and_pairs(words)
     if len(names) > 1 or set(options) - {"node"}:
         raise args.misused(run.usage)

@@ -1,11 +1,8 @@
 """Render resource definitions as text, as pcs commands and as JSON, in the formats of pcs."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from collections.abc import Iterable, Iterator, Sequence
-from typing import TYPE_CHECKING
 
 from pcsx.cib.objects.document import Document
 from pcsx.cib.objects.nvpairs import NvBlock
@@ -23,9 +20,10 @@ from pcsx.errors import Failed
 from pcsx.shell.agents.secrets import shown_cib
 from pcsx.shell.output.pairs import indented, pair_text, pair_word, pairs_of
 from pcsx.values import parse_bool
-
-if TYPE_CHECKING:
-    from pcsx.shell.core.run import Run
+lazy from pcsx.cib.edit import levels
+lazy from pcsx.shell.core.run import Run
+lazy from pcsx.shell.output.levels import level_lines
+lazy from pcsx.shell.output.rule_json import rule_object
 
 OPERATION_ORDER = (
     "description",
@@ -41,9 +39,6 @@ OPERATION_ORDER = (
 
 def show_resources(run: Run, words: Sequence[str], *, stonith: bool) -> None:
     """Show the resources named in *words*, or all; *stonith* selects fence devices."""
-    from pcsx.cib.edit import levels
-    from pcsx.shell.output.levels import level_lines
-
     document = Document(shown_cib(run))
     chosen = _select_resources(run, document, words, stonith=stonith)
     form = run.output_format
@@ -378,8 +373,6 @@ def resources_object(chosen: Sequence[ResourceDefinition]) -> dict[str, object]:
 
 def block_object(block: NvBlock) -> dict[str, object]:
     """Return a set of name-value pairs for JSON."""
-    from pcsx.shell.output.rule_json import rule_object
-
     options = {"score": block.score} if block.score is not None else {}
     return {
         "id": block.id,

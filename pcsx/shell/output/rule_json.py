@@ -1,7 +1,5 @@
 """Rules as JSON, in the form that callers of pcs read."""
 
-from __future__ import annotations
-
 from pcsx.cib.objects.rules import (
     Condition,
     DateExpression,

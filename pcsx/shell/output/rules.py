@@ -1,7 +1,5 @@
 """Render rules as text and as command arguments, and check whether they have expired."""
 
-from __future__ import annotations
-
 from dataclasses import fields
 from datetime import UTC, datetime
 
@@ -15,6 +13,7 @@ from pcsx.cib.objects.rules import (
     Rule,
 )
 from pcsx.shell.output.pairs import indented
+lazy from pcsx.cib.evaluate import later_by, moment_of
 
 
 def rule_lines(rule: Rule, *, ids: bool, mark: str = "") -> list[str]:
@@ -143,8 +142,6 @@ def has_expired(rule: Rule, now: datetime | None = None) -> bool:
 
 def is_not_yet_in_effect(rule: Rule, now: datetime | None = None) -> bool:
     """Return whether *rule* is not in effect yet, because its dates are in the future."""
-    from pcsx.cib.evaluate import moment_of
-
     moment = now or datetime.now(UTC)
 
     def is_future(condition: Condition) -> bool:
@@ -160,8 +157,6 @@ def is_not_yet_in_effect(rule: Rule, now: datetime | None = None) -> bool:
 
 
 def _is_condition_expired(condition: Condition, now: datetime) -> bool:
-    from pcsx.cib.evaluate import later_by, moment_of
-
     if isinstance(condition, Rule):
         return has_expired(condition, now)
     if not isinstance(condition, DateExpression) or condition.date_spec is not None:

@@ -1,7 +1,5 @@
 """Where resources run, as the scheduler reads it from the status section."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from datetime import UTC, datetime
 

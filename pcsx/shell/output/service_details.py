@@ -1,12 +1,11 @@
 """Render the addresses, ports, data and schedule of each service, for `pcsx status`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
+lazy from pcsx.common.status_model import BackupStatus, JobStatus, ServiceDetails
+lazy from pcsx.text.job_texts import describe_run, format_time
+
 TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from pcsx.common.status_model import BackupStatus, JobStatus, ServiceDetails
 
 
 def service_lines(services: Sequence[ServiceDetails]) -> list[str]:
@@ -36,8 +35,6 @@ def _describe_service(service: ServiceDetails) -> Iterator[str]:
 
 
 def _describe_backup(backup: BackupStatus) -> str:
-    from pcsx.text.job_texts import format_time
-
     if not backup["completed_s"]:
         return "no backup"
     tested = f"last tested {format_time(backup['tested_s'])}" if backup["tested_s"] else "untested"
@@ -45,8 +42,6 @@ def _describe_backup(backup: BackupStatus) -> str:
 
 
 def _describe_job(job: JobStatus) -> Iterator[str]:
-    from pcsx.text.job_texts import describe_run, format_time  # most clusters have no job
-
     next_run = f", next run {format_time(job['next_s'])}" if job["next_s"] else ""
     yield f"schedule {job['schedule']} ({job['timezone']}){next_run}"
     if job["last_run"] is not None:

@@ -6,32 +6,29 @@ or `crm`. This module must not import the scheduler or other large modules, beca
 `monitor/status_fast.py` uses it.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 import time
 from collections.abc import Iterator, Mapping, Sequence
+lazy from typing import Final
 
 from pcsx.shell.base.called import is_called
 from pcsx.shell.output.readiness import hint_lines, table_lines
 from pcsx.shell.output.service_details import service_lines
 from pcsx.status.expected_resources import expected_to_run, is_running
 from pcsx.text.listing import counted
+lazy from pcsx.catalog.tables import COMMAND_AGENTS
+lazy from pcsx.common.problems import Problem
+lazy from pcsx.common.status_model import (
+    FencingSummary,
+    Status,
+    StatusNode,
+    StatusPrimitive,
+    StatusResource,
+    StatusTicket,
+)
 
 TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from typing import Final
-
-    from pcsx.common.problems import Problem
-    from pcsx.common.status_model import (
-        FencingSummary,
-        Status,
-        StatusNode,
-        StatusPrimitive,
-        StatusResource,
-        StatusTicket,
-    )
 
 PROBLEMS_MAX: Final = 10
 """The maximum number of problems in the short form; `--full` shows all."""
@@ -83,8 +80,6 @@ def failed_units(value: Status) -> list[str]:
     failed = {failure["resource"] for failure in value["failures"]}
     if not failed:
         return []
-
-    from pcsx.catalog.tables import COMMAND_AGENTS  # a healthy status needs no description
 
     unit_agents = ("systemd:", "service:", *map(":".join, COMMAND_AGENTS))
     return [

@@ -6,8 +6,6 @@ the right of everything that it waits for. A line that crosses a column gets its
 that it does not run through a box.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import field
 from html import escape

@@ -1,7 +1,5 @@
 """Give a command read-only access to Pacemaker, and mark its output as being about Pacemaker."""
 
-from __future__ import annotations
-
 import shlex
 from functools import partial
 
@@ -12,6 +10,8 @@ from pcsx.shell.context import CommandContext
 from pcsx.shell.pacemaker.advice import preferred_tool, reword
 from pcsx.shell.pacemaker.evidence import Evidence
 from pcsx.shell.pacemaker.source import PacemakerSource, refuse_change
+lazy from pcsx.shell.pacemaker import local, reports
+lazy from pcsx.shell.sources.file_access import open_file
 
 
 def open_read_only(run: CommandContext) -> None:
@@ -24,9 +24,6 @@ def open_read_only(run: CommandContext) -> None:
 
 
 def _read(run: CommandContext) -> Evidence:
-    from pcsx.shell.pacemaker import local, reports
-    from pcsx.shell.sources.file_access import open_file
-
     if run.file is None:
         evidence = local.read_evidence()
     elif is_directory_or_packed(run.file):

@@ -3,15 +3,13 @@
 This only changes how the output is worded; no decision depends on it.
 """
 
-from __future__ import annotations
-
 import re
 import shutil
 from typing import Final, Literal
 
 from pcsx.cib.document import Cib
 
-AdminTool = Literal["pcs", "crm"]
+type AdminTool = Literal["pcs", "crm"]
 
 _NAME: Final = r"([\w:-]+(?:\.[\w:-]+)*)"
 _READING: Final = re.compile(r"\bpcsx (?=why|history|status|simulate|cluster check)")

@@ -4,8 +4,6 @@ An archive is read once, as a stream, and only the files that matter are kept, i
 apply to all archives together.
 """
 
-from __future__ import annotations
-
 import email
 import io
 import lzma
@@ -57,7 +55,7 @@ _ARCHIVE_ERRORS: Final = (
     RecursionError,
 )
 
-Warn = Callable[[str], None]
+type Warn = Callable[[str], None]
 
 
 class ReportCollector:

@@ -1,7 +1,5 @@
 """`cluster check` for Pacemaker: what the loss of each node would do."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from pcsx.cib.document import Cib
@@ -27,7 +25,7 @@ from pcsx.shell.pacemaker.cluster import PacemakerCluster
 from pcsx.shell.pacemaker.detection import find_pacemaker
 from pcsx.text.listing import listed
 
-_Row = tuple[NodeLoss, list[PlannedMove]]
+type _Row = tuple[NodeLoss, list[PlannedMove]]
 """The loss of a node, and the moves that follow it."""
 
 

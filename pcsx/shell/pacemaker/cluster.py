@@ -1,7 +1,5 @@
 """The Pacemaker cluster that a command is about: its status and its failover readiness."""
 
-from __future__ import annotations
-
 import gc
 import os
 import time
@@ -31,6 +29,8 @@ from pcsx.shell.pacemaker.fence_history import find_failures, parse_status_failu
 from pcsx.shell.pacemaker.settings import parse_sbd, parse_votes
 from pcsx.status.build import PacemakerFacts, status_object
 from pcsx.values import count_of
+lazy from pcsx.shell.pacemaker.local import current_votes, fence_history
+lazy from pcsx.shell.pacemaker.machine import check_this_node, find_missing_fence_agents
 
 _QUIET_S: Final = 2.0
 """A forecast shows its progress only after this time."""
@@ -106,9 +106,6 @@ class PacemakerCluster:
         return predict_failovers(cib, self.wall, stack, self._progress)
 
     def _with_local_facts(self, stack: StackFacts) -> StackFacts:
-        from pcsx.shell.pacemaker.local import current_votes, fence_history
-        from pcsx.shell.pacemaker.machine import check_this_node, find_missing_fence_agents
-
         work = working_set(self.cib, self.wall)
         votes = stack.votes
         name = self.evidence.node

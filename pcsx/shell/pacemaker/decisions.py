@@ -1,7 +1,5 @@
 """Replay Pacemaker's past decisions from its scheduler inputs, and search them."""
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Collection, Iterator

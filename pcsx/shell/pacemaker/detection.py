@@ -1,18 +1,12 @@
 """Decide whether a command reads a Pacemaker cluster, and so needs the adviser."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from pcsx.cib.pacemaker.of_pacemaker import is_from_pcsx, pacemaker_version
 from pcsx.shell.base.called import is_called
 from pcsx.shell.context import CommandContext
 from pcsx.shell.pacemaker.access import mark_output
 from pcsx.shell.pacemaker.evidence import Evidence
 from pcsx.shell.pacemaker.source import PacemakerSource
-
-if TYPE_CHECKING:
-    from pcsx.shell.pacemaker.cluster import PacemakerCluster
+lazy from pcsx.shell.pacemaker.cluster import PacemakerCluster, progress_of
 
 
 def find_pacemaker(run: CommandContext, *, is_assumed: bool = False) -> PacemakerCluster | None:
@@ -31,8 +25,5 @@ def find_pacemaker(run: CommandContext, *, is_assumed: bool = False) -> Pacemake
         mark_output(run, evidence)
     else:
         return None
-
-    # The forecasts are slow to import, and a file of pcsx's own does not need them.
-    from pcsx.shell.pacemaker.cluster import PacemakerCluster, progress_of
 
     return PacemakerCluster(evidence, progress_of(run))

@@ -4,8 +4,6 @@ A dry run beside Pacemaker previews what the administrator will then type for th
 tool. So it has that tool's meaning.
 """
 
-from __future__ import annotations
-
 from pcsx.cib.document import Cib
 from pcsx.cib.pacemaker.of_pacemaker import pacemaker_version
 from pcsx.shell.base.called import is_called

@@ -1,7 +1,5 @@
 """What is known about a Pacemaker cluster: its CIB, its settings and its scheduler inputs."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Parse the history of Pacemaker's fencer, from stonith_admin or from a report's crm_mon output."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from datetime import datetime

@@ -1,7 +1,5 @@
 """`history` for Pacemaker: the events between its scheduler inputs, and the actions of each."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from contextlib import suppress

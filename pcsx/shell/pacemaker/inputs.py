@@ -4,8 +4,6 @@ The DC numbers three series (pe-input, pe-warn and pe-error), and starts each ag
 its limit. Copies often lose their modification times, so the time inside a file decides.
 """
 
-from __future__ import annotations
-
 import heapq
 import os
 import re

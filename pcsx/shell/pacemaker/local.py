@@ -1,7 +1,5 @@
 """Read `Evidence` from the Pacemaker that is running on this node. All tools are only queried."""
 
-from __future__ import annotations
-
 import os
 import re
 from contextlib import suppress

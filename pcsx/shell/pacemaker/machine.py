@@ -1,7 +1,5 @@
 """The start checks of this node that only read: no agent or server is run, and no disk opened."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from dataclasses import replace

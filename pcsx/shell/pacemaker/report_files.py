@@ -1,7 +1,5 @@
 """Which files of a report matter, and where a directory is searched for them."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterator

@@ -3,8 +3,6 @@
 These can contain the report of crm_report, sos or supportconfig, or only a CIB under any name.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Sequence
@@ -27,7 +25,7 @@ from pcsx.text.saved_text import text_of
 _PACKED_REPORT: Final = re.compile(r"(sos|scc_|nts_|pcmk|.*report).*\.(tar(\.\w+)?|t[bgx]z|zip)")
 """The archives in a directory that are opened. Any others might be huge, and unrelated."""
 
-_Copy = tuple[Cib, str]
+type _Copy = tuple[Cib, str]
 """A CIB, and the path of its file."""
 
 

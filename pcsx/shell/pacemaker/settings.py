@@ -1,7 +1,5 @@
 """Parse the votes in corosync.conf, and SBD's settings."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Final

@@ -1,17 +1,13 @@
 """A Pacemaker cluster, running or recorded, as a source that can only be read."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pcsx.cib.document import Cib, Version
 from pcsx.errors import Failed
 from pcsx.shell.pacemaker.evidence import Evidence
 from pcsx.shell.sources.source import Source
-
-if TYPE_CHECKING:
-    from pcsx.protocol import ReplyT, Request
+lazy from pcsx.protocol import Request
 
 _HINT: Final = "To see what a change would do, add --dry-run. To make it, use pcs or crm."
 
@@ -53,6 +49,6 @@ class PacemakerSource(Source):
         """Refuse the change."""
         raise refuse_change()
 
-    def call(self, request: Request[ReplyT], timeout_s: float | None = None) -> ReplyT:
+    def call[ReplyT](self, request: Request[ReplyT], timeout_s: float | None = None) -> ReplyT:
         """Raise `Failed`, as there is no daemon."""
         raise Failed("this command needs a cluster that pcsx manages")

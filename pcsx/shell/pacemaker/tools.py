@@ -1,7 +1,5 @@
 """Run the tools of the Pacemaker that is installed on this machine."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from pathlib import Path

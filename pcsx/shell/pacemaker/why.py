@@ -1,7 +1,5 @@
 """`why` for Pacemaker: find the scheduler input behind a move, a failure or a fencing."""
 
-from __future__ import annotations
-
 import re
 from collections import deque
 from collections.abc import Iterable, Iterator

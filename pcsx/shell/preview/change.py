@@ -5,14 +5,12 @@ changed value appears in context; secrets are hidden. The plan has the actions t
 computes for the new configuration, but not for the old one.
 """
 
-from __future__ import annotations
-
 import difflib
 import re
 from collections.abc import Collection, Iterator
 from dataclasses import field
 from datetime import datetime
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pcsx.cib.changes.patch import diff
 from pcsx.cib.document import Cib
@@ -20,9 +18,16 @@ from pcsx.cib.editable import unseal
 from pcsx.cib.pacemaker.of_pacemaker import for_predictions, pacemaker_version
 from pcsx.common.lean import dataclass
 from pcsx.shell.crm.printing import show
-
-if TYPE_CHECKING:
-    from lxml import etree
+lazy from pcsx.cib.edit.read import resource_ids
+lazy from pcsx.cib.edit.tree import Element as XmlElement
+lazy from pcsx.pe.explain.why import intended_stop
+lazy from pcsx.pe.output.summary import changes, fencings
+lazy from pcsx.pe.read.working_set import working_set
+lazy from pcsx.pe.schedule import decide
+lazy from pcsx.pe.simulation.injections import InjectedEvents
+lazy from pcsx.pe.simulation.whatif import inject_events
+lazy from pcsx.readiness.known_faults import without_outdated_faults
+lazy from pcsx.shell.output.running import primitive_ids
 
 _OPERATION_ID: Final = re.compile(r"^(\top \S+ )\$id=\S+ ")
 """Ids of operations, which are not useful to a reader."""
@@ -118,7 +123,7 @@ def option_names(cib: Cib, private: Collection[str]) -> dict[str, str]:
 def _without_empty_sections(cib: Cib) -> Cib:
     """Return *cib* without empty sections, which have no meaning."""
 
-    def change(tree: etree._Element) -> None:
+    def change(tree: XmlElement) -> None:
         for section in list(tree.iterfind("configuration/*")):
             parent = section.getparent()
             if parent is not None and not (len(section) or section.attrib):
@@ -170,8 +175,6 @@ def plan(old: Cib, new: Cib, wall: datetime) -> list[PlanStep]:
 
     A configuration without a status section has no online nodes, so it causes no actions.
     """
-    from pcsx.readiness.known_faults import without_outdated_faults
-
     if pacemaker_version(old):
         old = for_predictions(old)
         new = for_predictions(new)
@@ -182,11 +185,6 @@ def plan(old: Cib, new: Cib, wall: datetime) -> list[PlanStep]:
 
 def plan_cleanup(cib: Cib, id: str, node: str, wall: datetime) -> list[PlanStep]:
     """Return the actions that follow a cleanup of the resource *id* on *node*; "" means all."""
-    from pcsx.cib.edit.read import resource_ids
-    from pcsx.pe.simulation.injections import InjectedEvents
-    from pcsx.pe.simulation.whatif import inject_events
-    from pcsx.shell.output.running import primitive_ids
-
     ids = primitive_ids(cib, id) if id else resource_ids(cib)
     events = InjectedEvents(cleaned=tuple(f"{name}@{node}" for name in ids))
     return plan(cib, inject_events(cib, events, wall, start_is_fatal=True).cib, wall)
@@ -194,11 +192,6 @@ def plan_cleanup(cib: Cib, id: str, node: str, wall: datetime) -> list[PlanStep]
 
 def planned(cib: Cib, wall: datetime) -> list[PlanStep]:
     """Return all actions that the cluster takes for *cib*."""
-    from pcsx.pe.explain.why import intended_stop
-    from pcsx.pe.output.summary import changes, fencings
-    from pcsx.pe.read.working_set import working_set
-    from pcsx.pe.schedule import decide
-
     work = working_set(cib, wall)
     decide(work)
     steps = [PlanStep("fence", text, "") for text in fencings(work)]

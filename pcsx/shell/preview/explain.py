@@ -4,8 +4,6 @@ The scheduler is run again and its reasons are collected. Each suggested remedy 
 simulation.
 """
 
-from __future__ import annotations
-
 import contextlib
 import io
 import shlex

@@ -1,10 +1,7 @@
 """Load the CIB and the time for `pcsx why`: from now, from a file, or from a past transition."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING
 
 from pcsx.cib.document import Cib
 from pcsx.cib.evaluate import integer_of, moment_of
@@ -12,9 +9,8 @@ from pcsx.common.lean import dataclass
 from pcsx.errors import Usage
 from pcsx.pe.transition import Transition
 from pcsx.pe.transition_json import decode_transition
-
-if TYPE_CHECKING:
-    from pcsx.shell.core.run import Run
+lazy from pcsx.protocol import Transitions
+lazy from pcsx.shell.core.run import Run
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,8 +30,6 @@ class StoredTransition:
 
 def past_decision(run: Run, number: int) -> StoredTransition:
     """Return decision *number* from the local daemon; raises `Failed`."""
-    from pcsx.protocol import Transitions
-
     run.live_only("transitions are available only from a running daemon")
     answer = run.source.call(Transitions(number, reads_json=True))
     cib = Cib.from_bytes(answer["cib"].encode())

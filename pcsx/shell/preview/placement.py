@@ -1,7 +1,5 @@
 """Simulate where a resource would run, before anything is changed."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from datetime import datetime
 
@@ -14,6 +12,8 @@ from pcsx.pe.schedule import schedule
 from pcsx.pe.simulation.simulate import carry_out
 from pcsx.shell.output.running import nodes_of
 from pcsx.text.listing import listed
+lazy from pcsx.shell.preview import change
+lazy from pcsx.status.services import advise_move
 
 
 def settled(cib: Cib, wall: datetime) -> Cib:
@@ -26,8 +26,6 @@ def check_alone(cib: Cib, id: str, *, there: Callable[[Cib], Cib], wall: datetim
 
     *there* adds the constraint that moves the resource.
     """
-    from pcsx.shell.preview import change
-
     resource = next(e for e in cib.tree.iterfind("configuration/resources//*") if e.get("id") == id)
     own_ids = {str(element.get("id")) for element in resource.iter() if element.get("id")}
     others = [
@@ -98,8 +96,6 @@ def _describe_cause(moved: Cib, id: str, node: str, wall: datetime) -> str:
 
 def require_data_on(cib: Cib, id: str, node: str, wall: datetime) -> None:
     """Raise an error with the next step, if the data of *id* has yet to be brought to *node*."""
-    from pcsx.status.services import advise_move  # slow to load
-
     if advice := advise_move(cib, wall, id, node):
         raise Failed(f"'{id}' cannot move to {node} yet", advice)
 

@@ -5,8 +5,6 @@ Each `find_` function returns the first such reason as a `Blocker`, or None. In 
 currently working on.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from pcsx.agents.types import OperationStatus

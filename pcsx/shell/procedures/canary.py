@@ -6,8 +6,6 @@ monitors after it. Each service needs testing on only one updated node, so every
 last update in a node attribute.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from datetime import datetime
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """Apply the daemon's verdicts on virtual IPs (`readiness/reachability.py`) to a command."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Collection
 from typing import Final

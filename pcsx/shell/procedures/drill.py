@@ -4,8 +4,6 @@ A service's *home* is the node that it was running on when the drill was planned
 with all services back on their home nodes, even if the step failed.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager, suppress

@@ -5,8 +5,6 @@ that would stop another service. A service's *home* is the node that it is runni
 drill. *wall* is the wall-clock time at which rules are evaluated.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import Final, NamedTuple
@@ -27,7 +25,7 @@ FENCE: Final = "fence"
 _SECOND_CHOICE: Final = "900000"
 """The score for the node that a service leaves, so that a failed start sends it back there."""
 
-Places = Mapping[str, tuple[str, ...]]
+type Places = Mapping[str, tuple[str, ...]]
 """By service id, the nodes on which all of its members are running, or on which it is promoted."""
 
 

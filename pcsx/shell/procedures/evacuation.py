@@ -1,7 +1,5 @@
 """Move all services off nodes: for a drain, a rolling update, and a node's stop or removal."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, nullcontext, suppress
 
@@ -13,6 +11,8 @@ from pcsx.shell.core.run import Run
 from pcsx.shell.nodes.transient import clear_overrides, set_transient, transient_value
 from pcsx.shell.procedures import migrations
 from pcsx.values import parse_bool
+lazy from pcsx.shell.change.waiting import wait_only_for_affected
+lazy from pcsx.shell.procedures.rollback import verified
 
 
 @contextmanager
@@ -22,8 +22,6 @@ def evacuated(run: Run, names: Sequence[str], limit_s: float) -> Iterator[None]:
     Within a verification, the services must also work on their new nodes. The standby ends with
     the block, unless that calls `keep_standby`, or an administrator has set it too.
     """
-    from pcsx.shell.change.waiting import wait_only_for_affected
-
     run.reread()
     run.wanted.empty_nodes.extend(names)
     wait_only_for_affected(run, run.wanted)  # if they are in standby already
@@ -65,8 +63,6 @@ def leaving(run: Run, names: Sequence[str], limit_s: float, *, verifies: bool) -
     A node that has begun to leave cannot take a service back, and restarts a guest whose migration
     fails. `--force` accepts that. The standby becomes transient, so it ends when the node leaves.
     """
-    from pcsx.shell.procedures.rollback import verified
-
     hosts = [] if run.force else migrations.hosts_to_drain(run.cib(), names, always=verifies)
     unmarked = [host for host in hosts if transient_value(run.cib(), host, "standby") is None]
 

@@ -1,7 +1,5 @@
 """Fence a node on request, for `pcsx stonith fence` and for drills."""
 
-from __future__ import annotations
-
 import time
 from typing import Final
 

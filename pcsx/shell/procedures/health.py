@@ -4,8 +4,6 @@ A service works if all its members are running, its health checks pass, no agent
 state, it answers at its virtual IP if it did before, and all that stays so for `STABLE_S`.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Collection
 from datetime import UTC, datetime

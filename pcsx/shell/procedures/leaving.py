@@ -3,8 +3,6 @@
 --force overrides those that come before it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager, suppress
 from datetime import UTC, datetime
@@ -22,6 +20,8 @@ from pcsx.shell.change.outage_guard import guard_departure
 from pcsx.shell.change.voter_guard import guard_voters
 from pcsx.shell.core.run import Run
 from pcsx.shell.sources.source import Source
+lazy from pcsx.shell.output.running import running_on
+lazy from pcsx.status.build import status_object
 
 QUORUM_LOST: Final = "quorum-lost"
 """The error code, which is also the code that --force overrides."""
@@ -109,7 +109,6 @@ def _require_stoppable(run: Run, client: Client, names: Collection[str]) -> None
     cib = Cib.from_bytes(live["cib"].encode())
     if not (configured := left_alone(cib)):
         return
-    from pcsx.status.build import status_object
 
     resources = list(leaves(status_object(cib, live, datetime.now(UTC))[0]["resources"]))
     online = [node["name"] for node in live["nodes"] if node["online"]]
@@ -145,8 +144,6 @@ def staying(status: StatusReply, names: Collection[str]) -> list[str]:
 
 def _consequence(run: Run, status: StatusReply, remaining: list[str]) -> str:
     """Describe what watchdogs or `no-quorum-policy` would do on the *remaining* nodes."""
-    from pcsx.shell.output.running import running_on
-
     watched = {node["name"] for node in status["nodes"] if resets_without_quorum(node)}
     if stopped := [name for name in remaining if name in watched]:
         return f"watchdog fencing would stop all services on {' and '.join(stopped)}"

@@ -3,8 +3,6 @@
 Without it, a drain, a stop, a drill and a rolling update could each rely on the other's node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 

@@ -4,8 +4,6 @@ A node's *turn* is the period in which it is being updated. The turn is stored i
 configuration, so it outlasts the reboot; `pcsx-rolling.service` completes it at the next boot.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import shutil

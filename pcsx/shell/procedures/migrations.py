@@ -4,27 +4,29 @@ A "held" guest stays on its host because its migration has failed. The scheduler
 and only if the cluster has resources that migrate.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING
 
 from pcsx.cib.document import Cib
 from pcsx.cib.properties.cluster_options import cluster_options
 from pcsx.errors import Failed
 from pcsx.protocol import Cleanup
 from pcsx.shell.core.run import Run
-
-if TYPE_CHECKING:
-    from pcsx.common.status_model import StatusMigration
-    from pcsx.pe.model import WorkingSet
+lazy from pcsx.common.status_model import StatusMigration
+lazy from pcsx.pe.assign.partners import needs_of
+lazy from pcsx.pe.constraints.colocation import add_implicit_colocations
+lazy from pcsx.pe.model import WorkingSet
+lazy from pcsx.pe.read.guest_memory import occupied_hosts
+lazy from pcsx.pe.read.working_set import read_constraints, working_set
+lazy from pcsx.pe.simulation.injections import InjectedEvents
+lazy from pcsx.pe.simulation.whatif import inject_events
+lazy from pcsx.shell.output.running import read_now
+lazy from pcsx.status.guest_status import describe_migration, migration_objects, next_commands
 
 
 def _read_working_set(cib: Cib) -> WorkingSet | None:
     if cib.tree.find("configuration//nvpair[@name='allow-migrate']") is None:
         return None
-    from pcsx.pe.read.working_set import working_set
 
     return working_set(cib, datetime.now(UTC))
 
@@ -35,10 +37,6 @@ def held_guests(
     """Return the entries of `migration_objects` for the guests with *service*, or on *hosts*."""
     if (work := _read_working_set(cib)) is None:
         return []
-    from pcsx.pe.assign.partners import needs_of
-    from pcsx.pe.constraints.colocation import add_implicit_colocations
-    from pcsx.pe.read.working_set import read_constraints
-    from pcsx.status.guest_status import migration_objects
 
     if not (migrations := migration_objects(work)):
         return []
@@ -57,8 +55,6 @@ def require_migrated(
 ) -> None:
     """Raise `Failed` with the agent's reason if one of the `held_guests` could not migrate."""
     if held := held_guests(cib, service=service, hosts=hosts):
-        from pcsx.status.guest_status import describe_migration, next_commands
-
         raise Failed("\n".join(map(describe_migration, held)), hint or next_commands(held[0]))
 
 
@@ -72,8 +68,6 @@ def as_if_retried(cib: Cib, ids: Collection[str]) -> Cib:
     """Return *cib* for a preview in which the `stuck_guests` *ids* may migrate again."""
     if not ids:
         return cib
-    from pcsx.pe.simulation.injections import InjectedEvents
-    from pcsx.pe.simulation.whatif import inject_events
 
     return inject_events(
         cib, InjectedEvents(cleaned=tuple(ids)), datetime.now(UTC), start_is_fatal=True
@@ -90,13 +84,10 @@ def retry_migrations(run: Run, ids: Collection[str]) -> None:
 
 def hosts_to_drain(cib: Cib, hosts: Collection[str], *, always: bool) -> list[str]:
     """Return the online *hosts*, *always* or if one runs or receives a guest that can migrate."""
-    from pcsx.shell.output.running import read_now
-
     work = read_now(cib) if always else _read_working_set(cib)
     # With shutdown-lock, the resources of a node that stops are meant to wait for it.
     if work is None or (cluster_options(cib).shutdown_lock and not always):
         return []
-    from pcsx.pe.read.guest_memory import occupied_hosts
 
     managed = (rsc for rsc in work.protected if rsc.managed)
     running = {node.name for rsc in managed for node in occupied_hosts(work, rsc)}

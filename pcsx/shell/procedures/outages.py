@@ -1,7 +1,5 @@
 """Measure a service's downtime during a drill, by probing it repeatedly from this node."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Iterator

@@ -5,8 +5,6 @@ has a broken configuration file. `on-fail=stop` and `on-fail=block` have the sam
 clears that failure, and bans the resource only from the nodes where it failed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from datetime import datetime
 from typing import NamedTuple

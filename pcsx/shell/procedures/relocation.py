@@ -4,8 +4,6 @@ The constraints are committed as a temporary change, so the cluster removes them
 process is killed. The module also restores the services after a failed move.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping
 from contextlib import suppress

@@ -4,8 +4,6 @@ Drains and moves do this by default. Any other change does it with `--rollback`,
 could not check it. It stays unconfirmed meanwhile, so the cluster undoes it if the command dies.
 """
 
-from __future__ import annotations
-
 import io
 import os
 import time

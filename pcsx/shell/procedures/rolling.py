@@ -5,8 +5,6 @@ configuration with the current phase, which therefore survives reboots and elect
 update fails keeps the turn, so the same update cannot go on to break a second node.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Sequence
 from contextlib import closing, suppress

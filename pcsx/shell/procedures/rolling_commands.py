@@ -3,13 +3,16 @@
 The node that is being updated holds the *turn*. The work itself is done in `rolling.py`.
 """
 
-from __future__ import annotations
-
 from pcsx.change.intent import Intent
 from pcsx.errors import Failed
 from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
+lazy from pcsx.cib.edit import nodes, procedures
+lazy from pcsx.shell.change.temporary import interruptible
+lazy from pcsx.shell.procedures import machine, rolling_plan
+lazy from pcsx.shell.procedures.rolling import RollingUpdate, await_rejoin
+lazy from pcsx.shell.procedures.session import ProcedureSession, require
 
 
 def register(level: CommandGroup) -> None:
@@ -39,11 +42,6 @@ def rolling(run: Run, words: list[str]) -> None:
     Example:
         pcsx node rolling --reboot -- apt-get -y dist-upgrade
     """
-    from pcsx.shell.change.temporary import interruptible
-    from pcsx.shell.procedures import machine, rolling_plan
-    from pcsx.shell.procedures.rolling import RollingUpdate
-    from pcsx.shell.procedures.session import ProcedureSession, require
-
     reboots = run.flag("reboot")
     if not words and not reboots:
         raise wrong_words("missing command or --reboot: pcsx node rolling [--reboot] -- COMMAND...")
@@ -80,10 +78,6 @@ def resume(run: Run, words: list[str]) -> None:
     Example:
         pcsx node rolling-resume
     """
-    from pcsx.shell.change.temporary import interruptible
-    from pcsx.shell.procedures import machine
-    from pcsx.shell.procedures.rolling import RollingUpdate, await_rejoin
-
     run.live_only("it waits for the cluster")
     if run.acts("check this node and let the next node proceed"):
         with interruptible(), machine.update_lock(waits=True):
@@ -110,8 +104,6 @@ def release(run: Run, words: list[str]) -> None:
     Example:
         pcsx node rolling-release n2
     """
-    from pcsx.cib.edit import nodes, procedures
-
     node = words[0]
     if run.change(lambda base: procedures.without_turn(base, node)):
         run.done(f"Ended {node}'s turn in the rolling update.")

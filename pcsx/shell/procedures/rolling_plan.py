@@ -3,8 +3,6 @@
 Only one node is updated at a time; that node holds the *turn*.
 """
 
-from __future__ import annotations
-
 from pcsx.cib.edit.procedures import DRAINING, FAILED, REBOOTING, RETURNING, RUNNING
 from pcsx.common.status_model import Status, node_named
 from pcsx.shell.procedures import blockers

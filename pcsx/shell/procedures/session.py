@@ -3,8 +3,6 @@
 Every request is retried, so an election or a restart of the daemon only delays the command.
 """
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Create a cluster through the local daemon, while the user compares the confirmation codes."""
 
-from __future__ import annotations
-
 import sys
 import threading
 import time

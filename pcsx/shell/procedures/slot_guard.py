@@ -1,7 +1,5 @@
 """Keep drills and rolling updates, whose steps get no review, from dropping a logical slot."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from typing import Final
 

@@ -5,8 +5,6 @@ tested one how long ago it last fed the watchdog. The reset lies between its las
 next question.
 """
 
-from __future__ import annotations
-
 import time
 from contextlib import ExitStack, suppress
 from typing import Final

@@ -5,11 +5,9 @@ fencing rely on that. They are set in this order and removed in the opposite one
 waits for the nodes' reports. A command that is killed in between leaves a safe cluster.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pcsx.cib.edit.properties import set_properties
 from pcsx.cib.nodes.fence_reach import covering
@@ -31,10 +29,8 @@ from pcsx.readiness.watchdogs import advise_on_fault, check_watchdog, uses_softd
 from pcsx.shell.change.temporary import commit_step, interruptible, retry
 from pcsx.system.polling import poll
 from pcsx.text.listing import listed
-
-if TYPE_CHECKING:
-    from pcsx.common.status_model import DaemonNode
-    from pcsx.shell.core.run import Run
+lazy from pcsx.common.status_model import DaemonNode
+lazy from pcsx.shell.core.run import Run
 
 _TIMEOUT: Final = "stonith-watchdog-timeout"
 _ENABLED: Final = "stonith-enabled"

@@ -5,8 +5,6 @@ This module only connects the shell to the terminal. `complete` generates the su
 highlighted range of the input, and a draft stores uncommitted changes on disk.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import sys
@@ -48,6 +46,7 @@ from pcsx.shell.prompt.questions import ask_commit, ask_leave, ask_resume, show_
 from pcsx.shell.prompt.state import ANSWER_S, PromptState, new_failures, read_prompt_state
 from pcsx.shell.sources.live import LiveSource
 from pcsx.text.redact import redacted_words
+lazy from pcsx.shell.agents.lookup import Agents
 
 _EOF_MAX: Final = 3
 """After this many consecutive EOFs, the terminal is assumed to be gone."""
@@ -204,8 +203,6 @@ class Prompt:
         return run
 
     def _connect_facts(self) -> None:
-        from pcsx.shell.agents.lookup import Agents
-
         self.facts.agents = Agents(self._new_run())
         self.facts.changes = lambda: recent_changes(self._new_run())
 

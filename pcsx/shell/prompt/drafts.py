@@ -4,8 +4,6 @@ A draft is one file with the working copy and the configuration that it is based
 holds a lock on a second file, so an unlocked draft belongs to a shell that has exited.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os
@@ -59,7 +57,7 @@ class ShellDraft:
         try:
             base, new = json.loads(self.path.read_bytes())
             return Cib.from_bytes(base.encode()), Cib.from_bytes(new.encode())
-        except (OSError, ValueError, TypeError, AttributeError, PcsxError):
+        except OSError, ValueError, TypeError, AttributeError, PcsxError:
             return None
 
     def lock(self) -> bool:

@@ -6,8 +6,6 @@ change a working copy, which is committed as one transaction. At another level, 
 transaction of its own, unless there are uncommitted changes.
 """
 
-from __future__ import annotations
-
 import shlex
 import shutil
 import sys
@@ -15,7 +13,7 @@ import tempfile
 import textwrap
 from collections.abc import Callable, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pcsx.errors import Failed, Finding, PcsxError, Refused, did_you_mean
 from pcsx.shell.base.asking import print_error
@@ -32,11 +30,12 @@ from pcsx.shell.editing.other_authors import follow
 from pcsx.shell.invocation.runner import begin_verification, run_words
 from pcsx.shell.prompt.pipes import run_piped, split_pipe
 from pcsx.shell.prompt.transaction import Ask, CommandGate
-
-if TYPE_CHECKING:
-    from pcsx.shell.crm.definition import Definition
-    from pcsx.shell.editing.level import ConfigureLevel
-    from pcsx.shell.editing.session import Session
+lazy from pcsx.shell.compat.crm import run_with_tools
+lazy from pcsx.shell.compat.host import LocalHost
+lazy from pcsx.shell.crm.definition import Definition
+lazy from pcsx.shell.editing.level import ConfigureLevel
+lazy from pcsx.shell.editing.session import Session
+lazy from pcsx.shell.foreign.crm_words import as_pcsx, translate_crm_command
 
 UP: Final = ("up", "back", "end", "..")
 QUIT: Final = ("quit", "exit", "bye")
@@ -78,8 +77,6 @@ class Interpreter:
     def level(self) -> ConfigureLevel:
         """Return the `configure` level, which is opened if necessary."""
         if self._level is None:
-            from pcsx.shell.editing.level import ConfigureLevel
-
             run = Run([*self.options, "configure"], begin_verification=begin_verification)
             run.take(split_leading(self.options)[0])
             self._level = ConfigureLevel(run, self.confirm)
@@ -225,8 +222,6 @@ class Interpreter:
             try:
                 match = self._find_at_root(match, words)
             except Refused:
-                from pcsx.shell.foreign.crm_words import translate_crm_command
-
                 translated = translate_crm_command([*self.path, *words])
                 translated = translated or translate_crm_command(words)
                 if translated is None:
@@ -255,8 +250,6 @@ class Interpreter:
 
     def _run_as_crm(self, words: list[str]) -> int | None:
         """Run a command with the meaning that its *words* have in crmsh."""
-        from pcsx.shell.foreign.crm_words import as_pcsx, translate_crm_command
-
         if (status := self._run_with_tools(words, is_absolute=True)) is not None:
             return status
         crm_words = as_pcsx([*(word for word in self.options if word == "--force"), *words])
@@ -269,9 +262,6 @@ class Interpreter:
 
         Return None for any other line.
         """
-        from pcsx.shell.compat.crm import run_with_tools
-        from pcsx.shell.compat.host import LocalHost
-
         command = words if is_absolute else [*self.path, *words]
         if command[0] not in ("resource", "rsc", "node", "maintenance", "status", "st"):
             return None

@@ -1,7 +1,5 @@
 """Pipes in the interactive shell, such as `show | grep web`."""
 
-from __future__ import annotations
-
 import io
 import re
 import subprocess

@@ -1,12 +1,10 @@
 """Interactive questions about uncommitted changes: before a commit, on leaving, and on startup."""
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Iterable
 from datetime import datetime
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pcsx.common.lean import dataclass
 from pcsx.errors import Finding, PcsxError
@@ -18,9 +16,7 @@ from pcsx.shell.prompt.drafts import ShellDraft
 from pcsx.shell.prompt.interpreter import CONFIGURE, Interpreter
 from pcsx.shell.sources import shadows
 from pcsx.text.plain_text import printable
-
-if TYPE_CHECKING:
-    from pcsx.shell.editing.session import Session
+lazy from pcsx.shell.editing.session import Session
 
 _COLOURS: Final = {"-": "\033[31m", "+": "\033[32m", "~": "\033[33m"}
 

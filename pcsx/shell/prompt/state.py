@@ -1,22 +1,19 @@
 """Read the state that the prompt displays: the name of the cluster or file, quorum, and nodes."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import field
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pcsx.cib.document import Cib
 from pcsx.cib.properties.cluster_options import cluster_options
 from pcsx.common.lean import dataclass
 from pcsx.errors import PcsxError
 from pcsx.shell.output.fail_counts import failures
-
-if TYPE_CHECKING:
-    from pcsx.cib.document import Cib
-    from pcsx.shell.core.run import Run
+lazy from pcsx.protocol import GetStatus
+lazy from pcsx.shell.core.run import Run
+lazy from pcsx.status.build import status_object
 
 ANSWER_S: Final = 3.0
 """How long the prompt waits for the daemon to respond, in seconds."""
@@ -63,8 +60,6 @@ def read_prompt_state(run: Run) -> tuple[PromptState, Cib | None]:
 
 
 def _read_live_state(run: Run) -> tuple[PromptState, Cib]:
-    from pcsx.protocol import GetStatus
-
     status = run.source.call(GetStatus(), ANSWER_S)
     cluster = status["cluster"]
     document = Cib.from_bytes(status["cib"].encode())
@@ -87,7 +82,6 @@ def new_failures(before: Cib, now: Cib) -> list[str]:
     }
     if not failed:
         return []
-    from pcsx.status.build import status_object
 
     operations = status_object(now, None, datetime.now(UTC))[0]["failures"]
     lines = []

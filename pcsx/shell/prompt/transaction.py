@@ -4,23 +4,18 @@ A command that edits the configuration works on the working copy. A read-only co
 other command would act on the cluster before the commit, so the user is asked first.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
-from typing import TYPE_CHECKING
 
 from pcsx.change.intent import Intent
 from pcsx.cib.editable import unseal
 from pcsx.errors import Failed, Finding
-from pcsx.protocol import RunAgent
+from pcsx.protocol import Request, RunAgent
 from pcsx.shell.crm.workspace import Workspace
 from pcsx.shell.sources.memory import MemorySource
-
-if TYPE_CHECKING:
-    from pcsx.cib.changes.replica import Change
-    from pcsx.protocol import ReplyT, Request
-    from pcsx.shell.context import CommandContext
-    from pcsx.shell.editing.session import Session
+lazy from pcsx.cib.changes.replica import Change
+lazy from pcsx.review import review_change
+lazy from pcsx.shell.context import CommandContext
+lazy from pcsx.shell.editing.session import Session
 
 Ask = Callable[[str], bool]
 
@@ -38,7 +33,7 @@ class WorkingCopySource(MemorySource):
         """Return the committed changes."""
         return self._real.changes()
 
-    def call(self, request: Request[ReplyT], timeout_s: float | None = None) -> ReplyT:
+    def call[ReplyT](self, request: Request[ReplyT], timeout_s: float | None = None) -> ReplyT:
         """Forward a read-only request or an agent's validation; refuse all others."""
         if not (request.only_reads or isinstance(request, RunAgent)):
             text = (
@@ -111,8 +106,6 @@ class CommandGate:
 
 
 def _forceable_errors(session: Session) -> set[Finding]:
-    from pcsx.review import review_change
-
     return review_change(session.pending()._replace(is_forced=True)).overridden
 
 

@@ -1,13 +1,12 @@
 """Parse a file that should be a CIB. If it is not plain XML, look for the CIB inside it."""
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from pcsx.cib.document import MAX_BYTES, Cib
 from pcsx.errors import Refused
 from pcsx.shell.base.compression import decompressed
 from pcsx.shell.base.files import xml_of
+lazy from pcsx.shell.sources.pasted import find_pasted_cib
 
 _OTHER_FORM_CODES: Final = ("cib-not-xml", "cib-not-a-cib", "cib-text", "cib-doctype")
 
@@ -27,7 +26,5 @@ def parse_cib_file(data: bytes, name: str) -> CibFile:
     except Refused as refused:
         if refused.findings[0].code not in _OTHER_FORM_CODES:
             raise
-        # This is rarely needed, and a command on a plain file must start fast.
-        from pcsx.shell.sources.pasted import find_pasted_cib
 
         return CibFile(find_pasted_cib(data, name, refused), is_embedded=True)

@@ -5,14 +5,12 @@ new configuration. Commits in the same directory are serialized with a lock. Con
 merged, and raise `Conflict` if both touch the same place.
 """
 
-from __future__ import annotations
-
 import contextlib
 import fcntl
 import os
 from collections.abc import Iterator
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pcsx.cib.document import MAX_BYTES, Cib, Version
 from pcsx.cib.pacemaker.upgrade import read_document, upgrade_if_old
@@ -24,11 +22,10 @@ from pcsx.shell.sources.cib_file import parse_cib_file
 from pcsx.shell.sources.journal import Journal
 from pcsx.shell.sources.source import Source
 from pcsx.system.files import write_atomically
-
-if TYPE_CHECKING:
-    from pcsx.cib.changes.replica import Change
-    from pcsx.protocol import ReplyT, Request
-
+lazy from pcsx.cib.changes import patch
+lazy from pcsx.cib.changes.replica import Change
+lazy from pcsx.cib.edit.tree import edited
+lazy from pcsx.protocol import Request
 
 _EMPTY: Final = (
     b'<cib validate-with="pacemaker-3.9" epoch="0" num_updates="0" admin_epoch="0"><configuration>'
@@ -74,8 +71,6 @@ class FileSource(Source):
             )
         cib, self._is_embedded = parse_cib_file(text, str(self.path))
         if cib.tree.find("configuration") is None:
-            from pcsx.cib.edit.tree import edited
-
             cib = edited(cib, lambda configuration: None)  # adds an empty one
         self._text_as_read = text
         return cib
@@ -150,8 +145,6 @@ class FileSource(Source):
 
     def _merge_with_disk(self, base: Cib, new: Cib, target: Path) -> tuple[Cib, Cib]:
         """Return the configuration before and after the commit, both with concurrent changes."""
-        from pcsx.cib.changes import patch
-
         if self._text_as_read is None or (text := target.read_bytes()) == self._text_as_read:
             # Rebase as the cluster does, so that both write attributes in the same order.
             return base, patch.rebase(base, patch.diff(base, new))
@@ -166,7 +159,7 @@ class FileSource(Source):
         """Raise `NoCluster`: a file has no running cluster to wait for."""
         raise NoCluster("cannot wait for the cluster when working on a file", "Omit -f FILE.")
 
-    def call(self, request: Request[ReplyT], timeout_s: float | None = None) -> ReplyT:
+    def call[ReplyT](self, request: Request[ReplyT], timeout_s: float | None = None) -> ReplyT:
         """Raise `NoCluster`: a file has no daemon to send requests to."""
         raise NoCluster(
             f"'{request.do}' requires a running cluster and cannot be used with a file",

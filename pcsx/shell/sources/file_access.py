@@ -1,17 +1,15 @@
 """Open a configuration file, and enforce its ACLs if `CIB_user` is set."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from pcsx.cib.document import Cib, Version
 from pcsx.cib.security.subject import Subject
 from pcsx.errors import NotAuthorised, Refused, Severity
 from pcsx.shell.sources.file import FileSource
 from pcsx.system.acting_user import ActingUser, acting_user
-
-if TYPE_CHECKING:
-    from pcsx.cib.changes.replica import Change
+lazy from pcsx.cib.changes import patch
+lazy from pcsx.cib.changes.replica import Change
+lazy from pcsx.cib.security.access import readable
+lazy from pcsx.cib.security.change_rights import require_change, require_places
+lazy from pcsx.cib.validation.change_check import check_change
 
 
 def open_file(path: str) -> FileSource:
@@ -28,8 +26,6 @@ class _RestrictedFile(FileSource):
         self._subject = Subject.of_account(user.name, user.groups)
 
     def cib(self) -> Cib:
-        from pcsx.cib.security.access import readable
-
         return readable(super().cib(), self._subject)
 
     def commit(
@@ -42,10 +38,6 @@ class _RestrictedFile(FileSource):
         confirm_s: float | None = None,
         exact: bool = False,
     ) -> Version:
-        from pcsx.cib.changes import patch
-        from pcsx.cib.security.change_rights import require_change, require_places
-        from pcsx.cib.validation.change_check import check_change
-
         # Writing *new* itself would delete everything that the user may not read.
         unfiltered = super().cib()
         change = patch.diff(base, new)

@@ -5,22 +5,19 @@ directory, not beside the files, and the oldest are deleted if there are too man
 cannot be written, the file is still changed, but the change is not recorded.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import pwd
 from dataclasses import replace
 from datetime import datetime
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pcsx.common.checksums import checksum_of
 from pcsx.shell.base import user_dirs
-
-if TYPE_CHECKING:
-    from pcsx.cib.changes.replica import Change
-    from pcsx.cib.document import Cib
+lazy from pcsx.cib.changes.patch import diff
+lazy from pcsx.cib.changes.replica import Change
+lazy from pcsx.cib.document import Cib
 
 FILES_MAX: Final = 200
 BYTES_MAX: Final = 4 << 20
@@ -49,8 +46,6 @@ class Journal:
 
     def read(self) -> list[Change]:
         """Return the changes, newest last, since the file was last replaced by another one."""
-        from pcsx.cib.changes.replica import Change
-
         try:
             lines = self.path.read_bytes().splitlines()
         except OSError:
@@ -79,9 +74,6 @@ class Journal:
 
 
 def _change(before: Cib, after: Cib, command: str, client: str) -> Change:
-    from pcsx.cib.changes.patch import diff
-    from pcsx.cib.changes.replica import Change
-
     try:
         user = pwd.getpwuid(os.getuid()).pw_name
     except KeyError:

@@ -1,7 +1,5 @@
 """The running cluster as a source of the configuration, through the local daemon."""
 
-from __future__ import annotations
-
 import os
 import select
 import time
@@ -9,7 +7,7 @@ from collections import Counter
 from collections.abc import Callable
 from contextlib import suppress
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pcsx.cib.changes import patch
 from pcsx.cib.changes.authors import AGENT, HOLDER, VERIFIED, is_agent, is_holder
@@ -24,18 +22,17 @@ from pcsx.protocol import (
     GetStatus,
     QuorumInfo,
     RenewLease,
-    ReplyT,
     Request,
     WaitIdle,
 )
 from pcsx.shell.sources.source import Source
 from pcsx.values import score_of
-
-if TYPE_CHECKING:
-    from pcsx.change.impact.verification import Scope
-    from pcsx.cib.changes.replica import Change
-    from pcsx.common.status_model import IdleReply, StatusReply
-    from pcsx.replies import ProgressMessage
+lazy from pcsx.change.impact.verification import Scope
+lazy from pcsx.cib.changes.replica import Change
+lazy from pcsx.common.health import Condition
+lazy from pcsx.common.status_model import IdleReply, StatusReply
+lazy from pcsx.replies import ProgressMessage
+lazy from pcsx.status.agent_health import agent_health_of
 
 POLL_S: Final = 5.0
 """How often a long wait checks for resources that fail repeatedly, in seconds."""
@@ -231,8 +228,6 @@ class LiveSource(Source):
 
     def changes(self) -> list[Change]:
         """Return the changes that the cluster has recorded, newest last."""
-        from pcsx.cib.changes.replica import Change  # slow to load
-
         return [Change.from_bytes(text.encode()) for text in self.call(Changes())["changes"]]
 
     def settle(self, wait_s: float) -> None:
@@ -291,9 +286,6 @@ class LiveSource(Source):
 
     def _report_migrations(self) -> None:
         """Pass on the progress that the agents of migrating resources show in the status."""
-        from pcsx.common.health import Condition
-        from pcsx.status.agent_health import agent_health_of
-
         if self._progress is None:
             return
         for node in self.call(GetStatus())["nodes"]:
@@ -312,7 +304,7 @@ class LiveSource(Source):
                     raise
             time.sleep(0.1)
 
-    def call(self, request: Request[ReplyT], timeout_s: float | None = None) -> ReplyT:
+    def call[ReplyT](self, request: Request[ReplyT], timeout_s: float | None = None) -> ReplyT:
         """Return the daemon's response to *request*, and report progress meanwhile."""
         if self._client is not None and _is_disconnected(self._client):  # the daemon was restarted
             self._client.close()

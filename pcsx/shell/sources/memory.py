@@ -1,15 +1,9 @@
 """A configuration in memory, for trying commands without a file or a cluster."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from pcsx.cib.document import Cib, Version
 from pcsx.errors import NoCluster
 from pcsx.shell.sources.source import Source
-
-if TYPE_CHECKING:
-    from pcsx.protocol import ReplyT, Request
+lazy from pcsx.protocol import Request
 
 
 class MemorySource(Source):
@@ -37,6 +31,6 @@ class MemorySource(Source):
         self._cib = new
         return new.version
 
-    def call(self, request: Request[ReplyT], timeout_s: float | None = None) -> ReplyT:
+    def call[ReplyT](self, request: Request[ReplyT], timeout_s: float | None = None) -> ReplyT:
         """Raise `NoCluster`: there is no daemon to send requests to."""
         raise NoCluster(f"'{request.do}' requires a running cluster", "Nothing was done.")

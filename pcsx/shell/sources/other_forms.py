@@ -1,7 +1,5 @@
 """Name what people send in place of a CIB, and say what to send instead."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -4,8 +4,6 @@ Only what surrounds the CIB is dropped, and what precedes each of its lines. Any
 it is an error: after a "[...]", a part is missing, and advice on the rest could be wrong.
 """
 
-from __future__ import annotations
-
 import html
 import re
 from collections.abc import Iterator

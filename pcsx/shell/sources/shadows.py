@@ -6,12 +6,10 @@ commands of one shell. That shell is identified by its process id and start time
 scripts of the same user are not affected.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pcsx.errors import Failed, Finding, NotSupported, Refused, unknown
 from pcsx.shell.base import user_dirs
@@ -19,9 +17,7 @@ from pcsx.shell.base.called import is_called
 from pcsx.system.process_state import (
     start_time_of,
 )
-
-if TYPE_CHECKING:
-    from pcsx.cib.document import Cib
+lazy from pcsx.cib.document import Cib
 
 LIVE: Final = "live"
 """The name for the running cluster, which is not a shadow."""
@@ -71,8 +67,6 @@ def names() -> list[str]:
 
 def read(name: str) -> tuple[Cib, Cib]:
     """Return the configuration that the shadow *name* was created from, and the present one."""
-    from pcsx.cib.document import Cib
-
     current = existing(name).read_bytes()
     try:
         base = base_path(name).read_bytes()

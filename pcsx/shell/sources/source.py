@@ -2,15 +2,11 @@
 
 # ruff: noqa: B027 (doing nothing is the default of some methods)
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
-from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    from pcsx.cib.changes.replica import Change
-    from pcsx.cib.document import Cib, Version
-    from pcsx.protocol import ReplyT, Request
+lazy from pcsx.cib.changes.replica import Change
+lazy from pcsx.cib.document import Cib, Version
+lazy from pcsx.protocol import Request
 
 
 class Source(ABC):
@@ -64,5 +60,5 @@ class Source(ABC):
         """Wait at most *wait_s* until the cluster has no actions left to run."""
 
     @abstractmethod
-    def call(self, request: Request[ReplyT], timeout_s: float | None = None) -> ReplyT:
+    def call[ReplyT](self, request: Request[ReplyT], timeout_s: float | None = None) -> ReplyT:
         """Return the daemon's answer to *request*; wait at most *timeout_s* for each part of it."""

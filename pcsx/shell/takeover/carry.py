@@ -4,8 +4,6 @@ Agents' records are part of the configuration, and travel with it. The rest is w
 Pacemaker's tools, which pcsx provides too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from typing import NamedTuple
 

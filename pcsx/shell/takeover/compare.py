@@ -1,7 +1,5 @@
 """Safety checks before a takeover from Pacemaker: it is healthy, and pcsx would move no service."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping
 from datetime import UTC, datetime
@@ -18,7 +16,7 @@ from pcsx.pe.output.report import shown_role
 from pcsx.shell.output.running import read_now
 from pcsx.shell.preview.change import PlanStep, planned
 
-Locations = Mapping[str, tuple[str, ...]]
+type Locations = Mapping[str, tuple[str, ...]]
 """For each resource, the nodes on which it runs, with its role there."""
 
 MAINTENANCE: Final = "maintenance-mode"

@@ -1,19 +1,15 @@
 """One call of `cluster takeover`: its progress, and its access to the pcsx daemons of the nodes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pcsx.cib.document import Cib
 from pcsx.client import Client
 from pcsx.common.lean import dataclass
 from pcsx.errors import Failed, Finding, NoCluster, PcsxError
 from pcsx.protocol import GetCib, GetStatus, NodeInfo, Request, RunAgent, SetupNode
-
-if TYPE_CHECKING:
-    from pcsx.shell.core.run import Run
-    from pcsx.shell.takeover.progress import TakeoverProgress
+lazy from pcsx.shell.core.run import Run
+lazy from pcsx.shell.takeover.progress import TakeoverProgress
 
 AGENT: Final = "ocf:pcsx:pacemaker"
 SERVICE_TIMEOUT_S: Final = 120.0

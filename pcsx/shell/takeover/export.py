@@ -1,7 +1,5 @@
 """Find the parts of a pcsx cluster that Pacemaker cannot run."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Refuse a takeover after which the loss of a node would be handled worse than before."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

@@ -5,8 +5,6 @@ the SBD disks) replaces it, and a quorum device. `cluster takeover` and `cluster
 of them as an error, with a hint.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
 from typing import Final

@@ -3,8 +3,6 @@
 tests/machines/test_takeover_instructions.py runs the commands as they are printed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

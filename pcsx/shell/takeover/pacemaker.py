@@ -1,7 +1,5 @@
 """Query and change the Pacemaker cluster on this machine, through its own tools."""
 
-from __future__ import annotations
-
 import tempfile
 import time
 from collections.abc import Collection, Mapping

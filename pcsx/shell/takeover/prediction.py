@@ -5,8 +5,6 @@ the running state that was carried over. Scheduling that CIB shows what it would
 has been changed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from typing import Final
 

@@ -4,8 +4,6 @@ They all come before Pacemaker is stopped. From then on a refusal would leave th
 any manager, so problems are only reported.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The progress of a takeover from Pacemaker, stored so that a later run can resume or undo it."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import asdict, field
 from pathlib import Path

@@ -5,8 +5,6 @@ same command continues the takeover, and `way_back.py` knows what to undo. A rea
 replacement for sbd: the service that watches the SBD disks.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterable
 from typing import Final

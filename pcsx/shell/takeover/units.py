@@ -4,8 +4,6 @@ systemd stops such a unit together with that manager, whatever its maintenance m
 unit is a resource, starting it would start the old manager again.
 """
 
-from __future__ import annotations
-
 import shlex
 import socket
 from collections import deque
@@ -25,7 +23,7 @@ _STARTS: Final = ("Requires", "BindsTo", "Wants", "Upholds")
 """The dependencies with which a unit starts the other one."""
 _INACTIVE: Final = (["inactive"], ["failed"])
 
-Units = Mapping[str, Mapping[str, list[str]]]
+type Units = Mapping[str, Mapping[str, list[str]]]
 """For each name of a unit, the words of each of its properties."""
 
 

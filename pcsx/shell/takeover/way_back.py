@@ -7,8 +7,6 @@ the administrator can still go either way.
 Each phase removes the steps that it has undone from the progress, so the command can be repeated.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator, Sequence
 from typing import Final

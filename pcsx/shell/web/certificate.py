@@ -1,7 +1,5 @@
 """The web UI's self-signed TLS certificate, which users verify by its fingerprint."""
 
-from __future__ import annotations
-
 import ssl
 from datetime import UTC, datetime, timedelta
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Extract a service's agents, parameters, operations and constraints for the web UI."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from pcsx.cib.document import Cib

@@ -4,8 +4,6 @@ This keeps the server's event loop responsive. The two processes exchange lines 
 helper's standard input and output.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess
@@ -23,7 +21,7 @@ from pcsx.shell.web.overview_model import ResourceRow
 from pcsx.status.build import status_object
 from pcsx.system.interpreter import python_command
 
-SimulateCommand = Callable[[list[str]], tuple[dict[str, object], Cib | None]]
+type SimulateCommand = Callable[[list[str]], tuple[dict[str, object], Cib | None]]
 """Simulates a command; returns its JSON object and the resulting configuration."""
 
 

@@ -4,8 +4,6 @@ Incidents come only from events that the cluster has recorded, never from the vi
 which may be partitioned or starting.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import field
 from typing import Final, TypedDict

@@ -4,8 +4,6 @@ An *overview* is everything that the web UI shows for one moment. The journal is
 segments, each with one complete overview followed by deltas.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import deque
 from dataclasses import field

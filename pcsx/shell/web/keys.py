@@ -4,8 +4,6 @@ A browser tab logs in with the secret of a single-use link, and receives a beare
 wall display has a permanent link instead.
 """
 
-from __future__ import annotations
-
 import hashlib
 import ipaddress
 import re

@@ -5,8 +5,6 @@ which has notes about missing history. `lost` says why the daemon is unreachable
 *records* are the event history and the configuration changes (`records.py`).
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Sequence

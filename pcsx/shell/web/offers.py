@@ -3,8 +3,6 @@
 `user_actions.py` has the command of each. An action is offered only where it would change anything.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from pcsx.common.status_model import JobStatus, StatusNode, StatusPrimitive, StatusResource

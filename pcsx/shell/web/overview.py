@@ -13,8 +13,6 @@ Each node has a *phase*:
 - `off`: known to be down.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """The definition of the overview, which `overview.py` computes and the web UI's scripts draw."""
 
-from __future__ import annotations
-
 from typing import Literal, NotRequired, TypedDict
 
 from pcsx.common.problems import Problem

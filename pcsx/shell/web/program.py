@@ -1,7 +1,5 @@
 """The main program of `pcsx web`: listen, print login links, and clean up at exit."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import ipaddress

@@ -5,8 +5,6 @@ no more than the account `pcsx-metrics` does, apart from an outline of each chan
 the daemon are filtered as they arrive, so no view can show what was removed.
 """
 
-from __future__ import annotations
-
 import grp
 import json
 import os
@@ -29,7 +27,6 @@ from pcsx.protocol import (
     GetCib,
     GetState,
     GetStatus,
-    ReplyT,
     Request,
     RunAgent,
 )
@@ -47,7 +44,7 @@ _READER: Final = Subject(OBSERVER)
 class ReaderClient(Client):
     """A connection to the daemon whose answers have no commands and no parameter values."""
 
-    def call(
+    def call[ReplyT](
         self,
         request: Request[ReplyT],
         progress: Callable[[ProgressMessage], None] | None = None,

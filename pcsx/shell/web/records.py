@@ -3,8 +3,6 @@
 All calls block. The protocol calls a stored scheduler run a "decision".
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import field, replace
 from datetime import datetime

@@ -4,8 +4,6 @@ Everything except the static files and the login requires the key of a browser t
 unknown host name and cross-origin requests are refused.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os
@@ -49,7 +47,7 @@ HEADERS: Final = {
 PUBLIC_PATHS: Final = frozenset(("/", "/enter", *(f"/{path.name}" for path in PAGE.iterdir())))
 """Paths that need no key: the page itself, which contains no state, and the login."""
 REQUEST_MAX: Final = 1 << 16
-Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
+type Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 
 
 @dataclass(slots=True)

@@ -4,8 +4,6 @@ A *trial* is a change that the cluster undoes unless it is confirmed in time. A 
 stored scheduler run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 from itertools import groupby

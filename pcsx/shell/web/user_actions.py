@@ -4,8 +4,6 @@ Only names that exist in the cluster are accepted, so that no name can be taken 
 action "on trial" uses `--confirmed`, so the cluster undoes it unless the user confirms it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Final

@@ -1,7 +1,5 @@
 """Follow the cluster's state in a thread, through the local daemon."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable
@@ -22,8 +20,8 @@ BUSY_DELAY_S: Final = 0.05
 BUSY_RETRIES: Final = 6
 """How often to request the state from a busy daemon before computing it here instead."""
 
-StateCallback = Callable[[float, Status], None]
-LostCallback = Callable[[str], None]
+type StateCallback = Callable[[float, Status], None]
+type LostCallback = Callable[[str], None]
 
 
 class Watcher(threading.Thread):

@@ -1,7 +1,5 @@
 """`corosync-cfgtool`, for the Ansible roles and exporters that parse its output."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.corosync.facts import ClusterFacts

@@ -1,7 +1,5 @@
 """`corosync-quorumtool`, for the Ansible roles and exporters that parse its output."""
 
-from __future__ import annotations
-
 from collections.abc import Container
 from datetime import datetime
 from typing import Final

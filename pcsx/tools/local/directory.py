@@ -4,8 +4,6 @@ The daemon writes the directory at every start. It must be on a file system that
 and Debian mounts `/run` with `noexec`.
 """
 
-from __future__ import annotations
-
 import contextlib
 import importlib.util
 import marshal

@@ -1,7 +1,5 @@
 """Runs tools on a CIB file instead of a cluster: reads its state, and applies a tool's changes."""
 
-from __future__ import annotations
-
 import platform
 from collections.abc import Iterator
 from datetime import datetime

@@ -9,6 +9,8 @@ the full program, which PYTHON runs with OPTION.
 
 import sys
 from posix import _exit, environ, execv, isatty
+lazy import json
+lazy import os
 
 try:
     from _json import encode_basestring_ascii, scanstring
@@ -111,9 +113,6 @@ def answered(request: dict[str, object]) -> dict[str, object]:
 
     Raises OSError if the daemon does not respond, and ValueError if the response is not JSON.
     """
-    import json
-    import os
-
     text = json.dumps({"id": 1, **request}).encode()
     path = os.environ.get("PCSX_SOCKET") or "/run/pcsx/pcsx.sock"
     answer: dict[str, object] = json.loads(exchange(path, len(text).to_bytes(4, "big") + text))

@@ -4,8 +4,6 @@ libxml2 cannot be interrupted, but a process can be killed. The child is forked,
 all its input. It returns its result through a pipe.
 """
 
-from __future__ import annotations
-
 import gc
 import os
 import pickle

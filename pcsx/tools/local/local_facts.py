@@ -3,8 +3,6 @@
 Most answers come from the code of the agent `ocf:pcsx:facts`, which is called here in process.
 """
 
-from __future__ import annotations
-
 import errno
 import shutil
 import socket

@@ -1,7 +1,5 @@
 """Fetches the membership, quorum and link state for Corosync's tools."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from pcsx.client import Client
@@ -9,7 +7,7 @@ from pcsx.corosync.facts import ClusterFacts, read_facts
 from pcsx.protocol import GetStatus, QuorumInfo, RingStats
 from pcsx.replies import LinkStats
 
-Links = Mapping[str, list[LinkStats]]
+type Links = Mapping[str, list[LinkStats]]
 """The links to each other node, by that node's id."""
 
 

@@ -1,7 +1,5 @@
 """Run one child process synchronously, for programs that have no event loop."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

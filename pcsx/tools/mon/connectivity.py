@@ -1,7 +1,5 @@
 """Compares the node attributes of ping resources with their full score, as `crm_mon` does."""
 
-from __future__ import annotations
-
 from pcsx.cib.evaluate import integer_of
 from pcsx.pe.model import Node, WorkingSet
 from pcsx.pe.read.parameters import params_of

@@ -1,7 +1,5 @@
 """Recorded operations of the nodes, as `crm_mon` lists them."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.cib.objects.status import HistoryOperation, ResourceOperations

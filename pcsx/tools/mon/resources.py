@@ -1,7 +1,5 @@
 """Formats the resources in `crm_mon`'s text output: as a list, by node, or as counts (--brief)."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping

@@ -1,7 +1,5 @@
 """Works out which sections, nodes and resources the options of `crm_mon` select."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """Formats the cluster status as `crm_mon`'s text output."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The state that `crm_mon` prints in each of its formats."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from datetime import datetime
 

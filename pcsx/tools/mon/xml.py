@@ -1,7 +1,5 @@
 """Formats the cluster status as `crm_mon`'s XML. Agents grep it, so attribute order matters."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import UTC, datetime
 

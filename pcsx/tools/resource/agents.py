@@ -1,7 +1,5 @@
 """`crm_resource` commands for agents: list them, show their metadata, and run them by hand."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.cib.evaluate import duration_ms_of

@@ -1,7 +1,5 @@
 """Resolves the --resource and --node options of `crm_resource`."""
 
-from __future__ import annotations
-
 from pcsx.cib.properties.attributes import has_resource
 from pcsx.pe.model import Node, Resource
 from pcsx.tools.call import ToolCall

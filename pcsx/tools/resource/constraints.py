@@ -1,7 +1,5 @@
 """The location and colocation constraints of a resource."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from pcsx.pe.model import Colocation, Resource, Role, WorkingSet
@@ -12,7 +10,7 @@ from pcsx.tools.port import ToolResult, shown
 from pcsx.tools.resource.chosen import resource_of
 from pcsx.values import score_text
 
-_Row = tuple[str, list[str]]
+type _Row = tuple[str, list[str]]
 """A line of text, and its XML."""
 
 

@@ -1,7 +1,5 @@
 """`crm_resource` commands that list resources, their operations, and why they are not running."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 

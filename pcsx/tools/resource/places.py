@@ -1,7 +1,5 @@
 """The `crm_resource` commands --locate, --move, --ban and --clear."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from pcsx.cib.document import Cib

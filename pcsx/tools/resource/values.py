@@ -1,7 +1,5 @@
 """The `crm_resource` commands for a resource's parameters, meta attributes and utilization."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from pcsx.cib.document import Cib

@@ -1,7 +1,5 @@
 """A BMC that speaks Redfish with sessions, of which it has room for few."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import json

@@ -1,7 +1,5 @@
 """Helpers that `test_fence_agents.py` shares with other tests."""
 
-from __future__ import annotations
-
 from pcsx.agents.invoke import Host, fence_invocation
 from pcsx.agents.types import Exit, Invocation
 from tests.agents.bundled.warm import Warm

@@ -1,7 +1,5 @@
 """The agents `mail` and `webhook` deliver a message as text, and show no secret."""
 
-from __future__ import annotations
-
 import io
 import ipaddress
 import json

@@ -1,7 +1,5 @@
 """The agent that runs the health checker, with a stand-in for that process."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The script that runs each call of an agent inside a container."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The scripts that run agents inside containers: exit codes, and calls that are ended."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import time

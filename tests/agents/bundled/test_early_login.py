@@ -1,7 +1,5 @@
 """A bundled fence agent logs in before its order, switches nothing without one, and logs out."""
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 from collections.abc import Callable, Iterator

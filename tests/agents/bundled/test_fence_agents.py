@@ -1,7 +1,5 @@
 """The bundled fence agents, run for real: a node that they report as off is off."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import socket

@@ -1,7 +1,5 @@
 """The Redfish agent leaves no session behind on a BMC, which has room for few."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 import sys

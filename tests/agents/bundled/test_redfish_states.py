@@ -1,7 +1,5 @@
 """The Redfish agent works in each of the five power states, and with the habits of real BMCs."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.agents.bundled.fake_bmc import ROOT, SYSTEM, FakeBmc

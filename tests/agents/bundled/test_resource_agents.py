@@ -1,13 +1,12 @@
 """The bundled resource agents, run for real and without root, follow the OCF conventions."""
 
-from __future__ import annotations
-
 import os
 import signal
 import socket
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
+lazy from dataclasses import replace
 
 import pytest
 
@@ -159,7 +158,6 @@ def test_a_stateful_one_tells_its_score_to_the_cluster(host: Host, tmp_path: Pat
     tool = tools / "crm_attribute"
     tool.write_text(f'#!/bin/sh\necho "$@" >> {calls_file}\n')
     tool.chmod(0o755)
-    from dataclasses import replace
 
     with_tools = replace(host, compat_dir=str(tools))
     for task in ("start", "promote", "stop"):

@@ -3,8 +3,6 @@
 Programs that they call are scripts here. tests/machines runs the real lock manager.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 from dataclasses import replace

@@ -4,8 +4,6 @@ A process loads the agent and what it takes to speak to BMCs, and forks for ever
 threads begin in the fork, as they would in a process that was just started.
 """
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

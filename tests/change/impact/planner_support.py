@@ -1,7 +1,5 @@
 """Helpers that `test_impact.py` shares with other tests."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 from pcsx.change.impact.findings import FindingRules, impact_findings

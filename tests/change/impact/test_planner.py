@@ -1,7 +1,5 @@
 """What a planned operation does to running services, and which of that is refused."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.change.impact.planner import ImpactPlanner, NodeFaults, PlannedOperation

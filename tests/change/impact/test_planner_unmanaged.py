@@ -1,7 +1,5 @@
 """The guard knows when an operation takes away what an unmanaged resource needs."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.change.impact.planner import PlannedOperation

@@ -1,7 +1,5 @@
 """A command that ends a maintenance names the nodes that cannot be probed."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.protocol import GetStatus

@@ -1,7 +1,5 @@
 """A virtual IP never has the address of a node, a fence device or the witness."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.cib.resources.virtual_ips import require_no_virtual_ip

@@ -1,7 +1,5 @@
 """Alerts in the CIB: which agents are called, for which events, and with which settings."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 from pcsx.cib.alerting.alerts import alert_recipients

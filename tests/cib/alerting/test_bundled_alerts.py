@@ -1,7 +1,5 @@
 """An alert with a bundled agent is checked when it is made, and its URL is a secret."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.shell.support import Shell, shell

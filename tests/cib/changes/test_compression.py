@@ -1,7 +1,5 @@
 """Compressing the CIB incrementally gives the same document, whatever changed since last time."""
 
-from __future__ import annotations
-
 import random
 import zlib
 from copy import deepcopy

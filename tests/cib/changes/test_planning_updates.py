@@ -1,7 +1,5 @@
 """The scheduler worker's incrementally updated CIB equals one that is built from scratch."""
 
-from __future__ import annotations
-
 import pickle
 import random
 from dataclasses import replace

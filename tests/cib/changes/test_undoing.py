@@ -1,7 +1,5 @@
 """Property test: undoing any change restores the previous CIB."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from hypothesis import given, settings
@@ -23,7 +21,7 @@ START = Cib.from_bytes(
     <primitive id="c" class="ocf" provider="pacemaker" type="Dummy"/></resources>
     <constraints/></configuration><status/></cib>"""
 )
-Edit = Callable[[Cib], Cib]
+type Edit = Callable[[Cib], Cib]
 IDS = st.sampled_from("abc")
 VALUES = st.sampled_from(("", "1", "x y", "<&>\"'", "é"))
 NODES = st.sampled_from(("n1", "n2"))

@@ -1,12 +1,11 @@
 """Properties that hold for every edit of the CIB."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+lazy from lxml import etree
 
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import (
@@ -30,6 +29,8 @@ from pcsx.cib.edit import (
 )
 from pcsx.cib.edit.tree import clean_id, id_fault
 from pcsx.errors import Refused
+lazy from pcsx.cib.objects.rules import Rule
+lazy from pcsx.shell.output.rules import condition_text
 
 EMPTY = Cib.from_bytes(
     b'<cib epoch="1"><configuration><crm_config/><nodes><node id="1" uname="n1"/></nodes>'
@@ -188,16 +189,12 @@ def _words(part: object) -> str:
 
 @given(PART)
 def test_rule_as_text_reads_back_unchanged(part: object) -> None:
-    from pcsx.cib.objects.rules import Rule
-    from pcsx.shell.output.rules import condition_text
-
     words = _words(part).split()
     conf = EMPTY.tree.find("configuration")
     assert conf is not None
     once = rules.rule_element(conf, rules.parse(words), "r", {"score": "1"})
     text = condition_text(Rule.from_xml(once))
     again = rules.rule_element(conf, rules.parse(text.split()), "r", {"score": "1"})
-    from lxml import etree
 
     assert etree.tostring(once) == etree.tostring(again)
 

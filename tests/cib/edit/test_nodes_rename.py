@@ -1,7 +1,5 @@
 """Renaming a node updates the fence devices, constraints and rules that refer to it."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.cib.document import Cib

@@ -1,7 +1,5 @@
 """Reading the fencing configuration from the CIB."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 from pcsx.cib.document import Cib

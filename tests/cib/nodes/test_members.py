@@ -1,7 +1,5 @@
 """The CIB's nodes follow the ring's membership, and keep their attributes."""
 
-from __future__ import annotations
-
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.nodes import attributes
 from pcsx.cib.nodes.members import members_of

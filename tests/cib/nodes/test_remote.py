@@ -1,7 +1,5 @@
 """A configuration that needs a remote node is refused if it is new, and kept if it exists."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.cib.changes.replica import Proposal

@@ -1,7 +1,5 @@
 """A diff in Pacemaker's format transforms one CIB into the other."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

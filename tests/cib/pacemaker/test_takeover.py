@@ -1,7 +1,5 @@
 """Importing a Pacemaker cluster's CIB accounts for every part, and drops nothing."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import pytest

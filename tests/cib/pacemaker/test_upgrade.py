@@ -1,7 +1,5 @@
 """Upgrading the CIB's schema: older documents are converted, and newer ones are left unchanged."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from pathlib import Path

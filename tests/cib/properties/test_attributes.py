@@ -1,7 +1,5 @@
 """Setting and reading a single attribute changes nothing else in the CIB."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

@@ -1,7 +1,5 @@
 """One typed value of the cluster's options serves the scheduler, the daemon and the shell."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import fields
 from datetime import UTC, datetime

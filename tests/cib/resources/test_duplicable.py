@@ -1,7 +1,5 @@
 """Which resources `requires=nothing` frees from quorum and fencing."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.cib.document import Cib

@@ -1,7 +1,5 @@
 """Which resources must run only once."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.cib.document import Cib

@@ -1,7 +1,5 @@
 """Validation findings about the structure of resources, and about duplicate nodes."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.cib.validation.configuration import check

@@ -5,8 +5,6 @@ Without fencing, a node waits this long before it takes over from a lost node. I
 and `stops` is whether a node that loses quorum stops all its resources.
 """
 
-from __future__ import annotations
-
 from pcsx.cib.document import Cib
 from pcsx.cib.resources.stop_time import stop_rules_of, worst_of
 

@@ -1,7 +1,5 @@
 """The table of elements as a RELAX NG schema, so that libxml2 can give a second verdict."""
 
-from __future__ import annotations
-
 from typing import Any, Final, cast
 
 from lxml import etree

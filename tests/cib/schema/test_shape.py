@@ -2,6 +2,7 @@
 
 import shutil
 from pathlib import Path
+lazy import subprocess
 
 import pytest
 from lxml import etree
@@ -111,8 +112,6 @@ def test_documents_of_the_field_fit_as_they_are_and_lifted() -> None:
 
 @pytest.mark.skipif(not shutil.which("xmllint"), reason="xmllint is not installed")
 def test_the_schema_is_one_that_others_read(tmp_path: Path) -> None:
-    import subprocess
-
     (tmp_path / "cib.rng").write_bytes(relax_ng())
     (tmp_path / "cib.xml").write_bytes(FOUNDED.to_bytes())
     words = ["xmllint", "--noout", "--relaxng", "cib.rng", "cib.xml"]

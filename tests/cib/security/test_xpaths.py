@@ -1,7 +1,5 @@
 """User-supplied XPath: common expressions work on a large CIB, and slow ones are refused."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.cib.security.xpaths import BadXPath, select

@@ -1,7 +1,5 @@
 """Which operation histories are cleaned up together with a resource's own."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.cib.document import Cib

@@ -1,7 +1,5 @@
 """Which attributes are saved for a daemon's next run, and when a saved file is not trusted."""
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, datetime
 from pathlib import Path

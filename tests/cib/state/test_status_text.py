@@ -1,7 +1,5 @@
 """Whatever text a node reports, the status section can be built."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from pcsx.cib.document import Cib

@@ -1,7 +1,5 @@
 """Ticket state changes, and how they are stored in the CIB and read back."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.cib.document import Cib

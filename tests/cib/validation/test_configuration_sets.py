@@ -1,7 +1,5 @@
 """Warnings about option sets and fence devices, except for names that other programs own."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.cib.document import Cib

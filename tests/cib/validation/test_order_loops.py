@@ -1,7 +1,5 @@
 """The check finds the orders with which actions would wait for each other, and no others."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

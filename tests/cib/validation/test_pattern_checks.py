@@ -1,7 +1,5 @@
 """Invalid patterns are reported by commands. The leader compiles none."""
 
-from __future__ import annotations
-
 from pcsx.cib.document import Cib
 from pcsx.cib.nodes.fencing import devices_of
 from pcsx.cib.validation.change_check import check_change, check_cib

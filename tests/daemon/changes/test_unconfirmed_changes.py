@@ -1,7 +1,5 @@
 """Any leader reverts an unconfirmed change at its deadline, and keeps a confirmed one."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 from pcsx.cib.changes.replica import Change, Replica, propose

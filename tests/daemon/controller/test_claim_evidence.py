@@ -1,7 +1,5 @@
 """Which reports of nodes, guests and their hosts add and release the DC's claims."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC, datetime
 

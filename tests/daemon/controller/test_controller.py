@@ -1,7 +1,5 @@
 """The DC's work grows no faster than the number of resources."""
 
-from __future__ import annotations
-
 from pcsx.cib.resources.stop_time import stop_rules_of
 from pcsx.daemon.events import Planned
 from pcsx.daemon.ports.controller import MembershipChanged

@@ -1,7 +1,5 @@
 """The fencing of one boot says nothing of a later one (docs/internals/ring.md, 7.20)."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.daemon.controller.fencing_cases import FencingCases

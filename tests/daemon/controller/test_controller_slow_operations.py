@@ -1,7 +1,5 @@
 """A slow operation holds up the resources that depend on it, and no others."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from pcsx.daemon.effects import PlanTransition

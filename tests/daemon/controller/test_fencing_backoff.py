@@ -1,7 +1,5 @@
 """The backoff before a failed fencing is retried."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import pytest

@@ -1,7 +1,5 @@
 """The DC's open fencing cases: when they end, and that nothing is kept of them."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Stored scheduler decisions are complete and bounded, and replay to the same bytes."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from pcsx.cib.document import Cib

@@ -1,7 +1,5 @@
 """A controller that decides the same again and again without effect pauses, and says why."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from pcsx.daemon.effects import PlanTransition

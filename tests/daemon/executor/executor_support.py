@@ -1,7 +1,5 @@
 """Helpers that `test_executor.py` shares with other tests."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC, datetime
 from itertools import count

@@ -1,7 +1,5 @@
 """How the executor fetches the metadata of agents."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from itertools import count
 

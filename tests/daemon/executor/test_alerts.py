@@ -1,7 +1,5 @@
 """Alert delivery: which events call an agent, with which variables, and how many at once."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from itertools import count
 

@@ -1,7 +1,5 @@
 """Transient node attributes, and how dampening delays their changes."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import pytest

@@ -1,7 +1,5 @@
 """The executor runs one operation at a time for each resource, and repeats monitors."""
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Iterable
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """`ocf:pcsx:vm` takes over a running guest of `VirtualDomain` without a restart."""
 
-from __future__ import annotations
-
 from pcsx.catalog.vm import VIRTUAL_DOMAIN, VM_AGENT
 from pcsx.daemon.effects import Spawn
 from tests.daemon.executor.executor_support import Rig

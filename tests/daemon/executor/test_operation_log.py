@@ -1,7 +1,5 @@
 """The operation log: run times, and the details that are kept of failed operations."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC, datetime
 

@@ -1,7 +1,5 @@
 """Deriving from a node's operation history which resources are running on it."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.daemon.executor.running import running_on

@@ -1,7 +1,5 @@
 """Stopping all resources against a deadline: addresses first, then in order, then by force."""
 
-from __future__ import annotations
-
 from pcsx.daemon.effects import Spawn
 from pcsx.daemon.executor.port import AllStopped, OrderRefused, Resume, StopAll
 from tests.daemon.executor.executor_support import AGENT, Rig

@@ -1,7 +1,5 @@
 """The limit on concurrent operations."""
 
-from __future__ import annotations
-
 from pcsx.daemon.executor.throttle import jobs_at_once
 
 

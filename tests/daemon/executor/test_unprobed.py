@@ -1,7 +1,5 @@
 """Which resources a node probes when it has to stop everything without the DC."""
 
-from __future__ import annotations
-
 from pcsx.cib.document import Cib
 from pcsx.daemon.executor.unprobed import unprobed
 

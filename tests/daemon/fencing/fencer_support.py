@@ -1,7 +1,5 @@
 """Helpers that `test_fencer.py` shares with other tests."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from itertools import count
 from typing import Any

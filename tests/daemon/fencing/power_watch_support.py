@@ -1,7 +1,5 @@
 """Helpers that `test_power_watch.py` shares with other tests."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from pcsx.agents.metadata import AgentDescription

@@ -1,7 +1,5 @@
 """The parameters of a fence device that the fencer itself interprets."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

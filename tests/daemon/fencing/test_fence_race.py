@@ -1,7 +1,5 @@
 """In a two-node fence race the nodes' turns never overlap, whatever their devices and releases."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import FrozenInstanceError, fields, replace
 from itertools import islice, pairwise, product

@@ -1,7 +1,5 @@
 """The fencer trusts only an agent's report of success, and answers each request once."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from itertools import count
 from typing import Any

@@ -1,7 +1,5 @@
 """The fencer calls a device with sbd's disks only for a node that may have a reader."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import pytest

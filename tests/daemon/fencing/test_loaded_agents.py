@@ -1,7 +1,5 @@
 """Fence agents are preloaded for the first devices of a silent node, and for a limited time."""
 
-from __future__ import annotations
-
 from pcsx.cib.nodes.fencing import DeviceLevel
 from pcsx.daemon.effects import Kill, LoadAgent
 from pcsx.daemon.fencing.loaded_agents import AGENTS_MAX, WAIT_MS

@@ -1,7 +1,5 @@
 """Polling the power state beside a slow fence agent: when it happens, and what *off* proves."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

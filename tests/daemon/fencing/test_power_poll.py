@@ -1,7 +1,5 @@
 """Polling the power of an absent node: what counts as off, and how often a device is called."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.daemon.effects import Kill

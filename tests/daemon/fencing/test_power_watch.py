@@ -1,7 +1,5 @@
 """The power watch needs proof that a node is off, and retries an unresponsive device later."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

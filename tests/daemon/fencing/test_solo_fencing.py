@@ -1,7 +1,5 @@
 """Fencing by the survivor of a two-node cluster: it checks twice, and records its intent first."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC, datetime
 

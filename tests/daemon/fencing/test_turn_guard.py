@@ -1,7 +1,5 @@
 """The fencer gives no order outside of its node's turn in a two-node fence race."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """A node is unfenced by every device that can fence it, and on the right machine."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The lease is renewed only in time, and every wait outlasts it."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.common.fencing_hardware import LATEST_RESET

@@ -1,7 +1,5 @@
 """A node keeps its published watchdog guarantee until all other nodes know the new value."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC, datetime
 

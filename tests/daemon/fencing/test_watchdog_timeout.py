@@ -1,7 +1,5 @@
 """The timeout that a cluster asks of its watchdogs."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Helpers that `test_children.py` shares with other tests."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Helpers that `test_disk.py` shares with other tests."""
 
-from __future__ import annotations
-
 import queue
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A service manager that speaks enough D-Bus for units to be started, stopped and watched."""
 
-from __future__ import annotations
-
 import asyncio
 import struct
 from pathlib import Path
@@ -116,7 +114,7 @@ class FakeManager:
                 serial = struct.unpack_from("<I", head, 8)[0]
                 message = decode_message(head, await reader.readexactly(remaining_size(head)))
                 self._answer(writer, serial, message.member, message.path, message.body)
-        except (asyncio.IncompleteReadError, ConnectionError):
+        except asyncio.IncompleteReadError, ConnectionError:
             writer.close()
 
     def hang_up(self) -> None:

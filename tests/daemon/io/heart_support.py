@@ -1,7 +1,5 @@
 """Helpers that `test_heart.py` shares with other tests."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import select

@@ -1,7 +1,5 @@
 """Helpers that `test_held_input.py` shares with other tests."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections.abc import Awaitable, Callable

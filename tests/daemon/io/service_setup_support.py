@@ -1,7 +1,5 @@
 """Helpers that `test_service_setup.py` shares with other tests."""
 
-from __future__ import annotations
-
 from datetime import datetime
 
 from cryptography import x509

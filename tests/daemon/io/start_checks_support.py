@@ -1,7 +1,5 @@
 """Helpers that `test_start_checks.py` shares with other tests."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from pcsx.agents.invoke import Host

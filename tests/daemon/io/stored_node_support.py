@@ -1,7 +1,5 @@
 """Helpers that `test_stored_node.py` shares with other tests."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """A call through the fork server behaves like a child that the daemon has started itself."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

@@ -1,7 +1,5 @@
 """A node reports the files that it would need to send an alert, and no others."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.agents.bundled import alert_agent

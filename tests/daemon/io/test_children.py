@@ -1,7 +1,5 @@
 """Real child processes: exit statuses are reported, nothing blocks, and none is left behind."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import gc

@@ -1,7 +1,5 @@
 """A standby whose configuration differs from the active node's is named, and no equal one is."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

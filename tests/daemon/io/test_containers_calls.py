@@ -1,7 +1,5 @@
 """A container's first process runs the calls of its host, and cannot harm the host by that."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections.abc import Callable

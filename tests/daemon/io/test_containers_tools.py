@@ -1,7 +1,5 @@
 """Tools in containers are answered by pipes, and nothing that is no pipe is read or written."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shutil

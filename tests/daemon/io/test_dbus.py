@@ -1,7 +1,5 @@
 """D-Bus messages survive encoding and decoding, with the right alignment."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.daemon.io.dbus import _Reader, _Writer, decode_message, encode_call, remaining_size, split

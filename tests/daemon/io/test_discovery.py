@@ -1,7 +1,5 @@
 """Nodes find each other by mDNS: without a route, with a late address, with IPv6 alone."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

@@ -1,7 +1,5 @@
 """The on-disk log: acknowledged writes survive a crash, and disk errors are never hidden."""
 
-from __future__ import annotations
-
 import errno
 import os
 import threading

@@ -1,7 +1,5 @@
 """A node without snapshots starts as an amnesiac that knows its peers, and gives up no data."""
 
-from __future__ import annotations
-
 import errno
 import shutil
 from dataclasses import replace

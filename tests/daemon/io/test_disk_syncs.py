@@ -4,8 +4,6 @@ No other test can see a missing sync: the simulator has its own disk, and a kill
 its writes in the page cache.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -1,7 +1,5 @@
 """The crash record file survives a full disk."""
 
-from __future__ import annotations
-
 import resource
 from pathlib import Path
 

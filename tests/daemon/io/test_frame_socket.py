@@ -1,7 +1,5 @@
 """The socket between heart and brain delivers whole frames in order, and never blocks."""
 
-from __future__ import annotations
-
 import os
 import socket
 

@@ -1,7 +1,5 @@
 """A state directory on other hardware stays out of its cluster, until it is started there."""
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 from random import Random

@@ -1,7 +1,5 @@
 """Real heart processes on loopback find each other, carry messages and detect failures."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

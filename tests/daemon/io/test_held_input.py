@@ -1,7 +1,5 @@
 """A preloaded fence agent does nothing until it gets its options, and exits if they never come."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import os

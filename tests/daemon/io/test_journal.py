@@ -1,7 +1,5 @@
 """The format of log lines on a terminal and in the systemd journal."""
 
-from __future__ import annotations
-
 import os
 import pty
 import re

@@ -1,7 +1,5 @@
 """Only an old bootstrap key at the default path is deleted."""
 
-from __future__ import annotations
-
 import time
 
 from pcsx.daemon.io import key_expiry

@@ -1,7 +1,5 @@
 """A node waits for an address of its settings that comes after its start."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """A link's UDP sockets: which packets wake the heart, how they count, and who owns the address."""
 
-from __future__ import annotations
-
 import socket
 import subprocess
 import sys

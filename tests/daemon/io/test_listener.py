@@ -1,7 +1,5 @@
 """The local socket identifies callers by kernel credentials, and accepts only complete requests."""
 
-from __future__ import annotations
-
 import asyncio
 import grp
 import os

@@ -1,7 +1,5 @@
 """Names that libraries reject, from a user or from the network, never crash the daemon."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import nullcontext
 from types import SimpleNamespace

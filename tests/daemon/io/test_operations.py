@@ -1,7 +1,5 @@
 """Executor, child processes and real agents together start, monitor and stop a service."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

@@ -1,7 +1,5 @@
 """The death notices for the crash kernel: only root can read them, and peers accept them."""
 
-from __future__ import annotations
-
 import os
 import signal
 import socket

@@ -1,7 +1,5 @@
 """A failed stop is reported only after the units that a shutdown is stopping have finished."""
 
-from __future__ import annotations
-
 import asyncio
 from types import SimpleNamespace
 

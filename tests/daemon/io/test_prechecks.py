@@ -4,8 +4,6 @@ A precheck runs on each node before a change is committed. It gets the resources
 definitions, and asks their agents whether the new ones could start.
 """
 
-from __future__ import annotations
-
 import socket
 from dataclasses import replace
 from pathlib import Path

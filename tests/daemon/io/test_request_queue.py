@@ -1,7 +1,5 @@
 """The request queue serves users in turn, and limits each user separately."""
 
-from __future__ import annotations
-
 from pcsx.daemon.events import Caller, ClientGone, Requested
 from pcsx.daemon.io.request_queue import WAITING_BYTES_MAX, RequestQueue
 

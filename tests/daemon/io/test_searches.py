@@ -1,7 +1,5 @@
 """Searches in child processes have a time limit, and do not delay other users."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 

@@ -1,7 +1,5 @@
 """What a standby lacks shows in comparison with the active node, and equal nodes give no alarm."""
 
-from __future__ import annotations
-
 import os
 
 import pytest

@@ -1,7 +1,5 @@
 """A node finds what would keep a service from starting, and raises no false alarm."""
 
-from __future__ import annotations
-
 import socket
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The daemon's state directory: a cluster whose setup never finished does not count."""
 
-from __future__ import annotations
-
 import errno
 import os
 import shutil

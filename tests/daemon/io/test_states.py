@@ -1,7 +1,5 @@
 """Snapshots of the committed state are written and read without blocking the event loop."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 

@@ -1,7 +1,5 @@
 """With any damaged file in its state directory, a node starts or says how to fix the file."""
 
-from __future__ import annotations
-
 import shutil
 from dataclasses import replace
 from pathlib import Path

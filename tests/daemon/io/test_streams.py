@@ -1,7 +1,5 @@
 """TCP streams deliver whole messages, and an unknown peer cannot exhaust the memory."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from collections.abc import Awaitable, Callable

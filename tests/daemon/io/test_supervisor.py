@@ -1,7 +1,5 @@
 """The supervisor, with real processes: heart and brain are started and restarted together."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import signal

@@ -1,7 +1,5 @@
 """The kernel's list of the connections to a server."""
 
-from __future__ import annotations
-
 import socket
 
 import pytest

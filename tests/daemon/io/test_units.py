@@ -1,7 +1,5 @@
 """Controlling systemd units: the requests, their results, and notifications of state changes."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A standby whose disks or files differ from the active node's is found, and no healthy one is."""
 
-from __future__ import annotations
-
 import json
 import os
 import pwd

@@ -1,7 +1,5 @@
 """The thread that calls the watchdog's driver. Regular files stand in for the devices."""
 
-from __future__ import annotations
-
 import gc
 import select
 import threading

@@ -1,7 +1,5 @@
 """The witness's files, which root and the witness's own user write."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The scheduler's worker process gets incremental updates, and plans like the in-process engine."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

@@ -1,7 +1,5 @@
 """An exception of any type in the brain's event loop ends the process at once."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import threading

@@ -1,7 +1,5 @@
 """Helpers that `test_key_recovery.py` shares with other tests."""
 
-from __future__ import annotations
-
 import hashlib
 from datetime import UTC, datetime
 

@@ -1,7 +1,5 @@
 """Helpers that `test_managers.py` shares with other tests."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from pcsx.agents.types import Exit

@@ -1,7 +1,5 @@
 """An in-memory network for tests of `cluster setup`, with streams, keys, disks and clocks."""
 
-from __future__ import annotations
-
 import hashlib
 from collections import defaultdict, deque
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """Whom a returning node asks, and which of their addresses it accepts."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import pytest

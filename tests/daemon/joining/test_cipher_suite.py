@@ -1,7 +1,5 @@
 """`cluster setup` chooses the cipher suite fips when a node is in FIPS mode."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

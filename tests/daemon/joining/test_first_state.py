@@ -1,7 +1,5 @@
 """A node stores no state with which it could not start."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.cib.changes.replica import Replica

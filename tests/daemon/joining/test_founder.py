@@ -1,7 +1,5 @@
 """`cluster setup` creates the cluster on all nodes or on none, and explains each refusal."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

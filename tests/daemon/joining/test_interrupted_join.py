@@ -1,7 +1,5 @@
 """A join that was interrupted is run again, without a command in between."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.daemon.joining.join import BaseJoiner

@@ -1,7 +1,5 @@
 """A removed machine that joins again while a fence agent is still at work on it."""
 
-from __future__ import annotations
-
 from pcsx.protocol import ClusterToken, NodeAdmit, NodeRemove
 from pcsx.ring.transport.first_trust import Token, public_of
 from tests.sim.cluster import Call, Cluster, identity_of

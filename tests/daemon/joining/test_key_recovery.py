@@ -1,7 +1,5 @@
 """Key recovery for a returning node: answers depend on its identity, and only known nodes count."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import count
 from random import Random

@@ -1,7 +1,5 @@
 """Another cluster manager on a machine is found, and nothing starts beside it without force."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from collections.abc import Iterator

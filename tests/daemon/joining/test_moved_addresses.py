@@ -1,7 +1,5 @@
 """A node with a new address is found there. A node can announce only its own address."""
 
-from __future__ import annotations
-
 import socket
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """A new node is refused only if the cluster relies on watchdogs and could not fence it."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.cib.document import Cib

@@ -1,7 +1,5 @@
 """Setup takes the right machine for each name, on machines as their installers leave them."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Setups on several nodes at once make one cluster, in whatever order their messages arrive."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 

@@ -1,7 +1,5 @@
 """A snapshot over TCP goes only from the leader to members, and arrives complete or not at all."""
 
-from __future__ import annotations
-
 from itertools import count
 from random import Random
 from typing import Any

@@ -1,7 +1,5 @@
 """Remote start and stop requests need an authenticated key, and each result is reported once."""
 
-from __future__ import annotations
-
 from itertools import count
 from random import Random
 from typing import Any

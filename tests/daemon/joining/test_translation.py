@@ -1,7 +1,5 @@
 """Setup on networks with several cards, and with NAT."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.daemon.joining.setup_network import SetupNetwork

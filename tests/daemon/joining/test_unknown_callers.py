@@ -1,7 +1,5 @@
 """An unknown caller is asked until it gives an answer that is not an error."""
 
-from __future__ import annotations
-
 from itertools import count
 
 import pytest

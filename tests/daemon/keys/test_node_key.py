@@ -1,7 +1,5 @@
 """Rotating a node's key: it is stored, then proposed until it is committed, then used alone."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path

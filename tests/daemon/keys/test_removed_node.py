@@ -1,7 +1,5 @@
 """A removed node's key is rejected from the commit on, even while the disk is busy."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.daemon.joining import unknown_callers

@@ -1,7 +1,5 @@
 """A running cluster changes its cipher suite, whatever goes down in the middle."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from random import Random
 

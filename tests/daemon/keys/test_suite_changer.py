@@ -1,7 +1,5 @@
 """The leader advances a change of the cipher suite only on reports about its present stage."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC, datetime
 from itertools import count

@@ -1,7 +1,5 @@
 """Racing changes of the ring's configuration are all answered, and crash no daemon."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.protocol import ClusterToken, NodeAdmit, NodeRemove, QuorumUpdate

@@ -1,7 +1,5 @@
 """When `no-quorum-policy` waits for a leader: only with the votes for quorum, and with fencing."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from types import SimpleNamespace
 

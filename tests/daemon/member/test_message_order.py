@@ -1,7 +1,5 @@
 """Every node handles ordered messages in their order, also those that it sends while it does."""
 
-from __future__ import annotations
-
 from collections import deque
 
 import pytest

@@ -1,7 +1,5 @@
 """Messages that are too large for the ring go in parts, and what has no parts is refused."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """A component of the member is registered once, and then gets its ticks, messages and updates."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from types import SimpleNamespace
 

@@ -1,7 +1,5 @@
 """All nodes skip a log entry that none of them can apply, and the cluster keeps running."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.cib.changes.replica import Replica

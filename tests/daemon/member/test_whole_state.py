@@ -1,7 +1,5 @@
 """The snapshot that a member sends to a joining node matches the log index that it claims."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.daemon.state.ledger import Ledger

@@ -1,7 +1,5 @@
 """A TCP dialogue: the first address that answers is asked, and only the right machine."""
 
-from __future__ import annotations
-
 import re
 from itertools import count
 from random import Random

@@ -1,7 +1,5 @@
 """The node attribute that the reader's address follows. This node is 1, and its peer is 2."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from unittest.mock import MagicMock
 

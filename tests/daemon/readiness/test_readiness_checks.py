@@ -1,7 +1,5 @@
 """When a round of start checks begins."""
 
-from __future__ import annotations
-
 from unittest.mock import MagicMock
 
 from pcsx.daemon.readiness.readiness_checks import QUICK_CHECK_INTERVAL_MS, ReadinessChecks

@@ -1,7 +1,5 @@
 """When the history records that the cluster is ready for a failover."""
 
-from __future__ import annotations
-
 from unittest.mock import Mock
 
 import pytest

@@ -1,7 +1,5 @@
 """A client of a remote node cannot break the node's connection."""
 
-from __future__ import annotations
-
 from pcsx.daemon.remote import client_limits
 from pcsx.daemon.remote.client_limits import OPEN_MAX, check_request_limits, limit_reply_size
 from pcsx.text.json_input import STRUCTURE_MAX

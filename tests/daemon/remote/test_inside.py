@@ -1,7 +1,5 @@
 """Calling agents in a container: secrets go by environment, and internal options stay out."""
 
-from __future__ import annotations
-
 from pcsx.agents.invoke import Call, Host, invocation_of
 from pcsx.daemon.remote.inside import call_inside, host_inside, with_tools_mounted
 

@@ -1,7 +1,5 @@
 """Messages between cluster nodes and remote nodes decode unchanged, or are rejected."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.daemon.remote.credentials import RemoteCredentials

@@ -1,7 +1,5 @@
 """Requests to a simulated cluster, in the name of any caller."""
 
-from __future__ import annotations
-
 from pcsx.daemon import events
 from tests.sim.cluster import Call
 

@@ -1,7 +1,6 @@
 """Helpers that `test_hostile_requests.py` shares with other tests."""
 
-from __future__ import annotations
-
+from annotationlib import type_repr
 from random import Random
 from typing import Any
 
@@ -29,8 +28,8 @@ class Spelled:
         return dict(self._plain)
 
 
-def value_of(kind: str, chance: Random) -> Any:
-    match kind:
+def value_of(kind: object, chance: Random) -> Any:
+    match type_repr(kind):
         case "str":
             return chance.choice(TEXTS)
         case "int":

@@ -1,7 +1,5 @@
 """Helpers that `test_rights_everywhere.py` shares with other tests."""
 
-from __future__ import annotations
-
 from lxml import etree
 
 from pcsx import protocol as ask

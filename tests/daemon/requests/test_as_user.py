@@ -1,7 +1,5 @@
 """`CIB_user` lowers the rights of a privileged caller, and never raises anyone's."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """A refusal reaches its caller, whichever node was asked."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.protocol import Destroy, Tool

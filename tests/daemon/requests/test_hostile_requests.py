@@ -1,7 +1,5 @@
 """No client request, however malformed, crashes the daemon: each is answered or refused."""
 
-from __future__ import annotations
-
 from dataclasses import fields
 from random import Random
 from typing import Any
@@ -28,7 +26,7 @@ def test_requests_without_sense_are_answered_and_everybody_lives(seed: int) -> N
     for do in sorted(REQUESTS) * 4:
         if do in ENDS:
             continue
-        plain = {each.name: value_of(str(each.type), chance) for each in fields(REQUESTS[do])}
+        plain = {each.name: value_of(each.type, chance) for each in fields(REQUESTS[do])}
         if do == "store-watch":
             plain["prefix"] = ""  # the judge looks for gaps in all of it
         cluster.ask(chance.choice((1, 2, 3)), Spelled({"do": do, **plain}))

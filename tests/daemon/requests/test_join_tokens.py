@@ -1,7 +1,5 @@
 """Join tokens are listed and revoked on any node, and end when a node is removed."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx import protocol as ask

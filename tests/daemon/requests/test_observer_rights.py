@@ -1,7 +1,5 @@
 """The account of the exporter reads the state, sees no parameter, and changes nothing."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx import protocol as ask

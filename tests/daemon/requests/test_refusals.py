@@ -1,7 +1,5 @@
 """Which refused requests are logged, and with which details."""
 
-from __future__ import annotations
-
 from pcsx.daemon.requests.refusals import note
 from pcsx.errors import Conflict, NoQuorum, NotAuthorised
 from pcsx.protocol import Commit, Fence, GetCib

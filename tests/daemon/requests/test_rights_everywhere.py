@@ -1,7 +1,5 @@
 """Rights hold in tools, on stopped nodes, and for remote nodes and containers on any member."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The XPath of access lists and the patterns of fencing levels are evaluated only by children."""
 
-from __future__ import annotations
-
 import inspect
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The daemon gives a secret only to a user who may change it, in the present and in the past."""
 
-from __future__ import annotations
-
 from dataclasses import astuple
 
 import pytest

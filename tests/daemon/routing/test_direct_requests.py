@@ -1,7 +1,5 @@
 """Direct requests between two members, when any packet may be lost."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from random import Random
 

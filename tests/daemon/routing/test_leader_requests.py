@@ -1,7 +1,5 @@
 """During a leader change, a request runs once, or the client learns how to check its outcome."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.cib.properties.attributes import property_of

@@ -1,7 +1,5 @@
 """Clients get quorum and store notifications complete, in order, once, and within size limits."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from random import Random
 from typing import Any

@@ -1,7 +1,5 @@
 """Members of a group get the same messages between two changes of its members, at a merge too."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

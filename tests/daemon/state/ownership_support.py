@@ -1,7 +1,5 @@
 """Helpers that `test_ownership.py` shares with other tests."""
 
-from __future__ import annotations
-
 from pcsx.daemon.state.records import OpRecord
 
 STOP = OpRecord(

@@ -1,7 +1,5 @@
 """Which boots are admitted and over: the highest one counts, in any order of the facts."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

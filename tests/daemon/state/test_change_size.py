@@ -1,7 +1,5 @@
 """A large change is applied on all nodes, or refused if the log or a member cannot hold it."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """Compressed data decompresses to the original, and its size is bounded."""
 
-from __future__ import annotations
-
 import zlib
 from random import Random
 

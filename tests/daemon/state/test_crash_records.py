@@ -1,7 +1,5 @@
 """Crashes: the cause in one line, the pauses between starts, and the file that keeps them."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.daemon.state.crash_records import (

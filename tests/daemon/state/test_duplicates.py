@@ -1,7 +1,5 @@
 """The scheduler is told about copies only while a resource runs more than once."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The event history merges, counts and bounds its events, and survives a snapshot."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import astuple, fields, replace
 from itertools import count

@@ -1,7 +1,5 @@
 """Which fencings count against a resource, and without which node the others go on."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

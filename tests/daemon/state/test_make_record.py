@@ -1,7 +1,5 @@
 """Operation records: what their digests cover, and which parameters cause a reload or a restart."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

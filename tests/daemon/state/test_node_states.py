@@ -1,7 +1,5 @@
 """Which results count as failures, and which records a node's operation history keeps."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

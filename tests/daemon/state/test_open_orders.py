@@ -1,7 +1,5 @@
 """A node's status lists the operations that were ordered and have not finished."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC, datetime
 

@@ -4,8 +4,6 @@ A *claim* says that a resource may be running, or promoted, on a node. Until it 
 resource is not started or promoted on another node.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

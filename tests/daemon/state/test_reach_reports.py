@@ -1,7 +1,5 @@
 """A member's probe result reaches the other members in an attribute."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.daemon.state.reach_reports import RESULT_PREFIX, encode_result, read_result

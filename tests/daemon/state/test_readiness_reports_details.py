@@ -1,7 +1,5 @@
 """A forecast has the details of its stop reasons only if every node can redact them."""
 
-from __future__ import annotations
-
 import json
 
 from pcsx.daemon.state.readiness_reports import FORECAST

@@ -1,7 +1,5 @@
 """The facts in an operation's record reach the scheduler as codes."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The registry of remote nodes: names, numbers and keys, also across a snapshot."""
 
-from __future__ import annotations
-
 from pcsx.cib.changes.replica import Replica
 from pcsx.cib.document import Cib
 from pcsx.cib.new_cluster import first_document

@@ -1,7 +1,5 @@
 """Without fencing, a takeover waits at least as long as the lost node may need to stop."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

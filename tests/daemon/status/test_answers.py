@@ -1,7 +1,5 @@
 """Status reports failed fencing only for the node's current boot, and until fencing succeeds."""
 
-from __future__ import annotations
-
 from pcsx.daemon.state.ledger import Fencing
 from pcsx.daemon.status.answers import failed_fencings
 

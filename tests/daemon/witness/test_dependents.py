@@ -1,7 +1,5 @@
 """Which clusters could lose quorum if their witness were restarted."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

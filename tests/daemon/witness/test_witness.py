@@ -1,7 +1,5 @@
 """The witness daemon accepts only authenticated nodes, and answers only after writing to disk."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import count
 from typing import Any

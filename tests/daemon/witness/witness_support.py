@@ -1,7 +1,5 @@
 """Helpers that `test_witness.py` shares with other tests."""
 
-from __future__ import annotations
-
 import hashlib
 from collections import deque
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """Nodes that follow real files in one process. Each sees its own directory at the same path."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Iterator

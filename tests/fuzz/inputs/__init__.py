@@ -4,8 +4,6 @@ A fuzz test is a generator. It draws inputs of the right shape from a seed, spoi
 yields each input just before pcsx gets it. One call is a round. An exception is a fault.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from random import Random
 

@@ -6,8 +6,6 @@ Each kind of fault is printed once, with the command that repeats its round. The
 only if no input raised an internal error.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 import time

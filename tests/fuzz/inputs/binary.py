@@ -1,7 +1,5 @@
 """Messages of the codecs, and files: backups, agents' metadata, tokens, `corosync.conf`."""
 
-from __future__ import annotations
-
 import bz2
 import gzip
 import io

@@ -1,7 +1,5 @@
 """TCP dialogues between the real parts, with some messages spoiled before they are sealed."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Odd values, and ways to put them into input of the right shape."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from contextlib import suppress
@@ -98,7 +96,7 @@ def spoiled_json(chance: Random, text: str | bytes) -> str:
     """Return the JSON *text* with one part spoiled."""
     try:
         value = json.loads(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return "{"
     spoiled = json.dumps(spoiled_value(chance, value))
     return spoiled.replace(f'"{_MARK}"', chance.choice(_ONLY_AS_TEXT))

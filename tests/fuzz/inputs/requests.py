@@ -1,7 +1,5 @@
 """Requests of local clients to a simulated cluster, which then runs with what it has accepted."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from dataclasses import fields
@@ -104,8 +102,8 @@ def request_of(chance: Random) -> dict:
     do = chance.choice(sorted(REQUESTS.keys() - ENDS))
     request = {"do": do}
     for each in fields(REQUESTS[do]):
-        request[each.name] = value_of(str(each.type), chance)
-        if each.type == "str" and chance.random() < 0.7:
+        request[each.name] = value_of(each.type, chance)
+        if each.type is str and chance.random() < 0.7:
             is_odd = chance.random() < 0.3
             request[each.name] = chance.choice(TEXTS if is_odd else SENSIBLE.get(each.name, TEXTS))
     return request
@@ -160,7 +158,7 @@ def changes(chance: Random) -> Iterator[object]:
         old = node.member.ledger.replica.cib
         try:
             patch = diff(old, old.edited(lambda tree: edit(chance, tree))).to_bytes().decode()
-        except (PcsxError, AssertionError):  # the client's own edit is not a CIB
+        except PcsxError, AssertionError:  # the client's own edit is not a CIB
             continue
         patch = spoiled_json(chance, patch) if chance.random() < 0.25 else patch
         base = (old.version.admin_epoch, old.version.epoch, old.version.num_updates)

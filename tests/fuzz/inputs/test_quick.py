@@ -1,7 +1,5 @@
 """No input raises an internal error: a round of each fuzz test."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

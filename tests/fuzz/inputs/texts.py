@@ -1,7 +1,5 @@
 """Texts that users write: crm's language, rules, dates and durations, patterns and XPath."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Calls of Pacemaker's tools, with the options that each has and with odd values."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from functools import cache

@@ -1,7 +1,5 @@
 """Three light machines with our package and the callers, and a new cluster for each test."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

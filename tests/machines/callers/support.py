@@ -1,7 +1,5 @@
 """Shared helpers of the callers' tests."""
 
-from __future__ import annotations
-
 from tests.machines.cluster import PATIENT, Cluster
 from tests.machines.rig import Machines
 

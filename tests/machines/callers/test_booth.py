@@ -1,7 +1,5 @@
 """boothd at two sites and an arbitrator, set up by the commands of the manual."""
 
-from __future__ import annotations
-
 import shutil
 import time
 

@@ -1,7 +1,5 @@
 """PAF's agent with PostgreSQL, and the agent galera with MariaDB."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.figures import Figure

@@ -1,7 +1,5 @@
 """DRBD's own fence handlers, called as its kernel module calls them. No DRBD device runs."""
 
-from __future__ import annotations
-
 import time
 
 import pytest

@@ -1,7 +1,5 @@
 """The calls of SAP HANA's agents and hooks, by our imitation of them. No HANA runs."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The names in /usr/sbin, beside a package that has programs of these names."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 import pytest
@@ -11,7 +9,7 @@ from tests.machines.scenario import PATIENCE_S
 
 pytestmark = pytest.mark.live
 
-Script = Callable[[str], str]
+type Script = Callable[[str], str]
 PRELUDE = """set -e
 build() {
     rm -rf /tmp/tools; mkdir -p /tmp/tools/DEBIAN /tmp/tools/usr/sbin; cd /tmp/tools

@@ -1,7 +1,5 @@
 """Connect Ansible to the machines of `tests.machines.rig`, whose network it has to run in."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import shutil

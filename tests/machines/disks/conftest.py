@@ -1,7 +1,5 @@
 """A cluster of n1 and n2, with a shared disk and one of its own for each, and the client n3."""
 
-from __future__ import annotations
-
 import copy
 import struct
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Shared helpers of the tests on NFS and DRBD."""
 
-from __future__ import annotations
-
 from lxml import etree
 
 from tests.machines.cluster import Cluster

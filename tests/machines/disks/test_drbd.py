@@ -1,7 +1,5 @@
 """The page on DRBD, with a client that writes, through failures of nodes, disks and the link."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

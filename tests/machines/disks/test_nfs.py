@@ -1,7 +1,5 @@
 """The page on NFS, with clients of NFS 3 and 4 that write, hold locks and compete for them."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import time

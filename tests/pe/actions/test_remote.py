@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 from pcsx.cib.document import Cib
 from tests.pe import small
 

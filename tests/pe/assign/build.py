@@ -1,7 +1,5 @@
 """Builders for small working sets, with only the nodes and resources that a test needs."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC, datetime
 

@@ -1,7 +1,5 @@
 """Helpers that `test_network_checks.py` shares with other tests."""
 
-from __future__ import annotations
-
 from pcsx.cib.edit import checks
 from pcsx.cib.resources.health_checks import parse
 from tests.pe.small import (

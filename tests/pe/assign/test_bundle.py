@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 from pcsx.pe.assign.dispatch import assign
 from pcsx.pe.constraints import colocation
 from pcsx.pe.model import Role

@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 from pcsx.pe.assign.dispatch import assign
 from pcsx.pe.assign.instances import compare_instances
 from pcsx.pe.model import Role

@@ -1,7 +1,5 @@
 """A node on which a service will fail is tried last, and that never costs a service its node."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.cib.state.status import NO_WATCHDOG, STILL_ARMING, WILL_FAIL

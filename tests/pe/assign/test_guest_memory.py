@@ -1,7 +1,5 @@
 """Guests are placed by memory, and admission control never disturbs what is running."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.pe.explain.why import Explainer

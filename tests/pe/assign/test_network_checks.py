@@ -1,7 +1,5 @@
 """A check of the network moves a resource to a node where it holds, and never stops it."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.cib.edit import checks

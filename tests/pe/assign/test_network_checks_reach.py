@@ -1,7 +1,5 @@
 """A virtual IP that cannot be reached on its new node moves on, if a better node is left."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.pe.small import clone, cluster, decided, group, history, operation, primitive, started

@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 from pcsx.pe.assign.preferences import add_dependent, upward_scores
 from pcsx.pe.scores import NEVER
 from pcsx.values import INFINITY

@@ -1,7 +1,5 @@
 """Each condition for promoting an instance, on clones whose instances are already placed."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import product
 

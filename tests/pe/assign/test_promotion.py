@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 import pytest
 
 from tests.pe.small import clone, cluster, decided, history, operation, primitive

@@ -1,7 +1,5 @@
 """Small CIBs for tests of constraints, with the nodes a, b and c."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 from pcsx.cib.document import Cib

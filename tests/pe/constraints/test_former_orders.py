@@ -1,7 +1,5 @@
 """The stop orders that outlive a change, and how many of them the scheduler has to handle."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 import pytest

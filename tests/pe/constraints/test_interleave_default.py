@@ -1,7 +1,5 @@
 """In a new cluster, the recovery of an instance restarts its dependents only on its own node."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.pe.small import (

@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 from pcsx.pe.model import ResourceDiscovery
 from pcsx.values import INFINITY
 from tests.pe import small

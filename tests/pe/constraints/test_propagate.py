@@ -33,7 +33,7 @@ from pcsx.pe.model import Action, Role, WorkingSet
 
 from ..assign.build import add_primitive, cluster
 
-Change = Callable[[Action, Action], None]
+type Change = Callable[[Action, Action], None]
 
 
 @pytest.fixture

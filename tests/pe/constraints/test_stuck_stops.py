@@ -1,7 +1,5 @@
 """A resource whose stop has failed keeps the resources and roles that it needs."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.pe import small

@@ -1,7 +1,5 @@
 """Status explains why a resource is not running, unless it is meant to be stopped."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.cib.document import Cib

@@ -1,7 +1,5 @@
 """`why` reports each cause with the id of the object behind it, and its advice works."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """A health check that fails on every node leaves its service running."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.cib.edit import checks

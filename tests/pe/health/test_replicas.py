@@ -1,7 +1,5 @@
 """The scheduler promotes, and places a virtual IP, by what the instances report."""
 
-from __future__ import annotations
-
 import json
 from xml.sax.saxutils import escape
 

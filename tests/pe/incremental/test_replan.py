@@ -1,7 +1,5 @@
 """An incremental plan after a change equals the plan that is computed from scratch."""
 
-from __future__ import annotations
-
 import random
 from copy import deepcopy
 from dataclasses import fields, make_dataclass

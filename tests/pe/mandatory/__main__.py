@@ -1,7 +1,5 @@
 """Checks the plans of many seeds: `python -m tests.pe.mandatory FIRST LAST`, or shows one seed."""
 
-from __future__ import annotations
-
 import sys
 
 from tests.pe.mandatory.rounds import first_violations

@@ -3,8 +3,6 @@
 It knows only the constraints' meaning in the manual, and the actions with their inputs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import cache
 from graphlib import TopologicalSorter

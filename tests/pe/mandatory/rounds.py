@@ -1,7 +1,5 @@
 """Plans a scenario again and again until nothing is left to do, and checks each plan."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from pcsx.pe.schedule import schedule

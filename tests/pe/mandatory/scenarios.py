@@ -1,7 +1,5 @@
 """Draws a configuration and a state from a seed, and writes them as a CIB."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from itertools import pairwise
 from random import Random

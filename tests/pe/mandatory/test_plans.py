@@ -1,7 +1,5 @@
 """No plan breaks a mandatory location, colocation or order."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.pe import small

@@ -1,7 +1,5 @@
 """The DOT graph shows runnable and unrunnable actions, and optional ones on request."""
 
-from __future__ import annotations
-
 from pcsx.cib.document import Cib
 from pcsx.pe.output.dot_graph import render_graph
 from pcsx.pe.read.working_set import working_set

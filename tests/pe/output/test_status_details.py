@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 from pcsx.pe.output.status_details import attribute_lines, failure_lines

@@ -1,7 +1,5 @@
 """The lines of a transition in the journal."""
 
-from __future__ import annotations
-
 from pcsx.pe.explain.brief import brief
 from pcsx.pe.output.transition_lines import LINES_MAX, lines_of
 from pcsx.pe.reasons import Reason, Why

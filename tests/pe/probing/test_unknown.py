@@ -1,7 +1,5 @@
 """The orders that a DC adds to a transition, because a resource without a history may run."""
 
-from __future__ import annotations
-
 from pcsx.cib.nodes.remote import CONNECTION
 from pcsx.pe.probing.unknown import with_safe_orders
 from pcsx.pe.transition import ActionKind, GraphAction, Transition

@@ -1,7 +1,5 @@
 """What a container of a bundle is started with."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.pe.constraints.documents import document, prepared

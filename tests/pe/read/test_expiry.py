@@ -1,7 +1,5 @@
 """`failure-timeout` expires neither an unfinished operation nor the failure that it recovers."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.cib.state.status import FACT, UNPROBED

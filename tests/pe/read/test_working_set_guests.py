@@ -1,7 +1,5 @@
 """Guest nodes that appear only in operation histories."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.pe.read.working_set import working_set

@@ -1,7 +1,5 @@
 """Executing a transition: which actions are dispatched, and what happens after an abort."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC, datetime
 

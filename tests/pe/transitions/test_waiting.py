@@ -1,7 +1,5 @@
 """What a transition leaves out while earlier operations are still running."""
 
-from __future__ import annotations
-
 import pytest
 from lxml import etree
 

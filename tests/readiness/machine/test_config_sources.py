@@ -1,7 +1,5 @@
 """The configuration of a service is found, without its data or the machine's own files."""
 
-from __future__ import annotations
-
 import shlex
 from types import SimpleNamespace
 

@@ -1,7 +1,5 @@
 """The ports of a server are read from its configuration, includes and conditions considered."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.agents.invoke import Host

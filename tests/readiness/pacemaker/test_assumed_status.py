@@ -1,7 +1,5 @@
 """The status that is simulated for a configuration without one."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import pytest

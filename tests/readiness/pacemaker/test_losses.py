@@ -1,7 +1,5 @@
 """The loss of n3, as Pacemaker meets it."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import pytest

@@ -1,7 +1,5 @@
 """What a split does to a Pacemaker cluster."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import pytest

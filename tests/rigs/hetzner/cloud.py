@@ -1,7 +1,5 @@
 """A project of the stand-in: its servers, addresses and actions, and its faults."""
 
-from __future__ import annotations
-
 import itertools
 import re
 import threading

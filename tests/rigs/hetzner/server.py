@@ -1,7 +1,5 @@
 """Serves a `Cloud` over HTTP or HTTPS."""
 
-from __future__ import annotations
-
 import json
 import socket
 import ssl

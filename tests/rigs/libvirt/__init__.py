@@ -1,7 +1,5 @@
 """Installs and controls the stand-in for libvirt that README.md describes."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import shutil

@@ -3,8 +3,6 @@
 The guest controls it by printing `BMC silent` or `BMC working` on its console.
 """
 
-from __future__ import annotations
-
 import contextlib
 import re
 import socket

@@ -1,7 +1,5 @@
 """Runs a script in a small emulated machine, until that is reset or powers off."""
 
-from __future__ import annotations
-
 import contextlib
 import shutil
 import subprocess

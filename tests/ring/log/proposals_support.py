@@ -1,7 +1,5 @@
 """Helpers that `test_proposals.py` shares with other tests."""
 
-from __future__ import annotations
-
 from tests.ring.world import World
 
 

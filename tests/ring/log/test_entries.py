@@ -1,7 +1,5 @@
 """The in-memory replicated log."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.ring.log.entries import Entries, decode_joint_payload, encode_joint_payload

@@ -1,7 +1,5 @@
 """The latest time from which another node can count its quorum (docs/internals/watchdogs.md)."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from random import Random
 

@@ -1,7 +1,5 @@
 """Leader leases, and the promises that they rest on."""
 
-from __future__ import annotations
-
 from dataclasses import astuple
 from itertools import product
 

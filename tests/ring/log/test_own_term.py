@@ -1,7 +1,5 @@
 """A leader commits only by an entry of its own term (docs/internals/ring.md, 6.22)."""
 
-from __future__ import annotations
-
 from pcsx.ring.log.state import Leading
 from tests.ring.log.proposals_support import cut_off_leader
 

@@ -1,7 +1,5 @@
 """Each proposal is answered once, whatever becomes of the node that led."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

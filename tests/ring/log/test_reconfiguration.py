@@ -1,7 +1,5 @@
 """The configuration changes that a leader proposes automatically."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from pcsx.ring.log.reconfiguration import (

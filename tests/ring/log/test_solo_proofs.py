@@ -1,7 +1,5 @@
 """Each condition of the solo rule and of `force-new`, on the log of a single node."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC, datetime
 from itertools import product

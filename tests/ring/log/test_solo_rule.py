@@ -1,7 +1,5 @@
 """The solo rule: the survivor of a two-node cluster continues only with proof of fencing."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

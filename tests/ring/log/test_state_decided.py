@@ -1,7 +1,5 @@
 """After a restart, a node relies only on the entries that its disk records as committed."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """The WAL's format: a tail that a crash has torn is truncated, and other corruption is detected."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

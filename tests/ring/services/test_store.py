@@ -7,7 +7,7 @@ import pytest
 from pcsx.ring.services.service_messages import ServiceState, Written
 from pcsx.ring.services.store import Store, StoreEntry, entry_error
 
-Triples = tuple[tuple[str, str, str], ...]
+type Triples = tuple[tuple[str, str, str], ...]
 
 
 def standing(*, quorate: bool = True, own: Triples = (), shared: Triples = ()) -> ServiceState:

@@ -1,7 +1,5 @@
 """Helpers that `test_direct.py` shares with other tests."""
 
-from __future__ import annotations
-
 from pcsx.ring.transport.direct import DirectPath
 from pcsx.ring.transport.frames import (
     AskDirect,

@@ -1,7 +1,5 @@
 """Helpers that `test_first_trust.py` shares with other tests."""
 
-from __future__ import annotations
-
 from pcsx.ring.transport.first_trust import (
     TrustChannel,
 )

@@ -1,7 +1,5 @@
 """Helpers that `test_session.py` shares with other tests."""
 
-from __future__ import annotations
-
 from pcsx.ring.config import Address
 from pcsx.ring.transport.packets import (
     HEADER,

@@ -1,7 +1,5 @@
 """Only the holder of a node's key can create its death notice, and nobody can alter it."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """The direct path carries each message whole, once, and only between the two ends of a session."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The failure detector: timeouts, agreement among peers, suspicion, and the peers' reports."""
 
-from __future__ import annotations
-
 from pcsx.ring.config import PROFILES, Profile
 from pcsx.ring.transport.failure_detector import CALM_MS, DOUBT_MAX, Detector
 from pcsx.ring.transport.frames import (

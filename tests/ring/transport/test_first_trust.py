@@ -1,7 +1,5 @@
 """Two new nodes trust each other by the same key or by a code that people compare, and only so."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

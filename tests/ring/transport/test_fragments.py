@@ -1,7 +1,5 @@
 """Fragments are reassembled in any order, and lost ones leak no memory."""
 
-from __future__ import annotations
-
 import random
 
 from hypothesis import given, settings

@@ -1,7 +1,5 @@
 """Hearts on an in-memory network: which nodes are reported up or down, how soon, and why."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Hearts under random faults never report a false state, and converge once the faults stop."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """Link selection prefers links that work both ways, then priority, low loss and low latency."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from pcsx.ring.config import PROFILES, Address

@@ -1,7 +1,5 @@
 """The Noise framework gives the bytes of another implementation, and refuses what is not right."""
 
-from __future__ import annotations
-
 import json
 import struct
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The packet format: heartbeats round-trip, and garbage is rejected as malformed."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """Authenticated encryption: a packet is accepted once, unmodified, and within the replay window."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

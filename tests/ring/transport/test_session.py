@@ -1,7 +1,5 @@
 """Details of the handshake that the in-memory network does not show: cookies, ciphers, numbers."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import count
 from random import Random

@@ -1,7 +1,5 @@
 """A watchdog that fails or hangs is reported, and the machine is reset in time without it."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.common.fencing_hardware import WatchdogFault, WatchdogSearch

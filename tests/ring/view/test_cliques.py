@@ -1,7 +1,5 @@
 """Choosing a set of nodes that can all reach each other."""
 
-from __future__ import annotations
-
 from itertools import combinations
 
 from hypothesis import given

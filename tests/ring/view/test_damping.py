@@ -1,7 +1,5 @@
 """How long a node that leaves over and over is held out."""
 
-from __future__ import annotations
-
 from pcsx.ring.view.damping import HOLD_MS, HOLD_MS_MAX, WINDOW_MS, Damping
 
 

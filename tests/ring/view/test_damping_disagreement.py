@@ -1,7 +1,5 @@
 """When nodes disagree about which of them flaps, no member is pushed out of the view."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.ring.port import Regular

@@ -1,7 +1,5 @@
 """The group with which a node would form a view."""
 
-from __future__ import annotations
-
 from pcsx.ring.messages import NO_VIEW, Join, LogState
 from pcsx.ring.transport.frames import Boot, PeerState, Reach, ReachReason
 from pcsx.ring.view.peers import Peers

@@ -1,7 +1,5 @@
 """Recovery after a view change: which messages of the old view are still delivered."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

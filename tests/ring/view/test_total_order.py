@@ -1,7 +1,5 @@
 """Total order within a view: sequence numbers, retransmission, stability and flow control."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """The recipe `app` keeps a command's words, and converges when it is run again."""
 
-from __future__ import annotations
-
 import shlex
 
 import pytest

@@ -1,7 +1,5 @@
 """Servers for restic's repositories, in a test's network namespace."""
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager

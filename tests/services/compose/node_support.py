@@ -1,7 +1,5 @@
 """Nodes that have some files and a Compose stack."""
 
-from __future__ import annotations
-
 import json
 from fnmatch import fnmatch
 

@@ -1,7 +1,5 @@
 """What a deploy sends for a stack, and how its images are pinned."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.apps.keys import Table

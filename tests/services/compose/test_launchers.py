@@ -1,7 +1,5 @@
 """Commands and scripts that start a container are told from those that only talk to one."""
 
-from __future__ import annotations
-
 import shlex
 
 import pytest

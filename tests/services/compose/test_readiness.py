@@ -1,7 +1,5 @@
 """What a standby needs for a stack, and the warnings about existing launchers."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.catalog.compose import COMPOSE_AGENT

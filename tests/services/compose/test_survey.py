@@ -1,7 +1,5 @@
 """`recipe app compose=`, and the refusal of commands that start a container."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.cib.edit.read import every_parameter

@@ -1,7 +1,5 @@
 """Which of the servers that a recipe finds are adopted, and when it must not run."""
 
-from __future__ import annotations
-
 from ipaddress import ip_interface
 from unittest.mock import MagicMock
 

@@ -3,8 +3,6 @@
 `test_handover.py` and `test_postgresql_access.py` run the queries on real servers.
 """
 
-from __future__ import annotations
-
 import json
 from unittest.mock import MagicMock, Mock
 

@@ -1,7 +1,5 @@
 """The check before a switchover of a PostgreSQL database."""
 
-from __future__ import annotations
-
 from contextlib import nullcontext
 from unittest.mock import Mock
 

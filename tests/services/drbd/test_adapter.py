@@ -1,7 +1,5 @@
 """The adapter for DRBD, with a `drbdsetup` and a `dmesg` that print what the test gives them."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Galera's adapter reports the server's state, and lets one of two go on only when that is safe."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 

@@ -1,7 +1,5 @@
 """A new Galera cluster gets a key, and the recipe never restarts an existing one to change that."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.errors import Refused

@@ -1,7 +1,5 @@
 """A stand-in on loopback, in whose project this machine is the server n1."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.cib.document import Cib

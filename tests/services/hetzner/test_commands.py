@@ -1,7 +1,5 @@
 """The commands record the right server for each node, or none."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import pytest

@@ -1,7 +1,5 @@
 """Other people's clients work against the stand-in, so it is not only our reading of the API."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """A crontab's schedule means the same in systemd's syntax."""
 
-from __future__ import annotations
-
 import subprocess
 
 import pytest

@@ -1,7 +1,5 @@
 """No due time is run twice, the latest is run even if late, and all others are recorded."""
 
-from __future__ import annotations
-
 import json
 import math
 import random

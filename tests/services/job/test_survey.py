@@ -1,7 +1,5 @@
 """The recipe `app` creates a job from `schedule=` or a timer."""
 
-from __future__ import annotations
-
 import shlex
 
 import pytest

@@ -1,7 +1,5 @@
 """The agent `nfsstate`, with a `systemctl` that only records its arguments."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

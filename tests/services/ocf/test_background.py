@@ -1,7 +1,5 @@
 """A background job outlives its agent, runs once, and can always be found."""
 
-from __future__ import annotations
-
 import os
 import signal
 import time

@@ -1,7 +1,5 @@
 """The database agents with real servers: inspection, the way back from an adoption, and release."""
 
-from __future__ import annotations
-
 import json
 import os
 import socket

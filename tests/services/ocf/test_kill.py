@@ -1,7 +1,5 @@
 """A stop that kills returns once its processes are gone, and leaves the rest to a cleanup."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """A database's former primary cannot overwrite what its successor has recorded."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import pytest

@@ -1,7 +1,5 @@
 """Status shows what the agent pgsql knows of its replicas, and the safe fix for its lock file."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 from pcsx.services.pgsql.problems import add_replica_health, with_safe_advice

@@ -1,7 +1,5 @@
 """Helpers that `test_recipes.py` shares with other tests."""
 
-from __future__ import annotations
-
 import fnmatch
 import json
 

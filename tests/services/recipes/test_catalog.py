@@ -1,7 +1,5 @@
 """The list of recipes agrees with the manual, and Galera's recipe keeps an existing login."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

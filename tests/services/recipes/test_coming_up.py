@@ -1,7 +1,5 @@
 """A recipe's wait ends well only if the service passes its check."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import pytest

@@ -1,7 +1,5 @@
 """The recipes `nfs` and `drbd-db`: their texts, and what they refuse."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.errors import Refused, Severity

@@ -1,7 +1,5 @@
 """Recipes take their defaults from the nodes, and report what a node lacks and how to fix it."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.errors import Failed, Refused, Severity

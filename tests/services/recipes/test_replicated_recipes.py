@@ -1,7 +1,5 @@
 """The recipes galera and redis find what a node lacks, and the data that they would overwrite."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

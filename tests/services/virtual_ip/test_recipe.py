@@ -1,7 +1,5 @@
 """The values `ip`, `via` and `read_ip` in every recipe that has them."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

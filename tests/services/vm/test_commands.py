@@ -1,7 +1,5 @@
 """The recipe `vm`, the checks of a guest's hosts, and `pcsx vm`."""
 
-from __future__ import annotations
-
 import json
 import struct
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A running cluster in memory, whose nodes have the data that a test gives them."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass, field
 from fnmatch import fnmatch

@@ -1,7 +1,5 @@
 """A directory starts empty only when no node that may hold the volume can have files for it."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.services.volume.decisions_founding import FileSurvey, find_hold

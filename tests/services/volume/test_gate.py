@@ -1,7 +1,5 @@
 """Every command that creates a volume passes the same checks."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """No change leaves a service on empty, sealed or outdated directories."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from types import SimpleNamespace
 

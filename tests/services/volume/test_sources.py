@@ -1,7 +1,5 @@
 """A source is chosen only where no other node's data could matter."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.services.volume.sources import choose_source

@@ -1,7 +1,5 @@
 """`data=` chooses the right data, refuses what cannot work, and can be run again."""
 
-from __future__ import annotations
-
 import pytest
 from lxml import etree
 

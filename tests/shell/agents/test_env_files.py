@@ -1,7 +1,5 @@
 """The values of an `env_file` count as secrets, whatever their names."""
 
-from __future__ import annotations
-
 from pcsx.shell.agents.env_files import read_environment_secrets
 from tests.pe.small import cluster, primitive
 

@@ -1,7 +1,5 @@
 """An agent's metadata is cached until its file changes."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A keepalived.conf is recognized wherever a configuration is read."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Creating what exists or deleting what is gone is idempotent. Any other overlap is a conflict."""
 
-from __future__ import annotations
-
 import io
 
 import pytest

@@ -1,7 +1,5 @@
 """Advice about a whole configuration that goes beyond validating it."""
 
-from __future__ import annotations
-
 from tests.shell.support import Shell
 
 

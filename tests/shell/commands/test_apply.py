@@ -1,7 +1,5 @@
 """`pcsx apply` keeps what an operator set by hand."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """A booth ticket leaves a lost site the time to stop its services."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.shell.foreign.booth_conf import BoothConf

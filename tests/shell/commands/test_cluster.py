@@ -1,7 +1,5 @@
 """Commands that work on the whole CIB, and on corosync.conf."""
 
-from __future__ import annotations
-
 import json
 import socket
 from pathlib import Path

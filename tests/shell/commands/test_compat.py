@@ -1,7 +1,5 @@
 """pcsx under the names of the programs that it replaces."""
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

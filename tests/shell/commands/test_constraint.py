@@ -1,7 +1,5 @@
 """Constraint commands: ids, duplicates, rules and resource sets."""
 
-from __future__ import annotations
-
 import shlex
 
 import pytest

@@ -1,7 +1,5 @@
 """Help, hints and output for tasks that newcomers try first."""
 
-from __future__ import annotations
-
 import sys
 from datetime import UTC, datetime
 from pathlib import Path

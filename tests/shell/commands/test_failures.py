@@ -1,7 +1,5 @@
 """How failures are counted and shown, and the commands that clean them up."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

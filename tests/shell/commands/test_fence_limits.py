@@ -1,7 +1,5 @@
 """Status and `why` say which limit keeps a node from being fenced, and what ends it."""
 
-from __future__ import annotations
-
 from tests.shell.support import Shell
 
 STATE = """<node_state id="{id}" uname="n{id}" in_ccm="true" crmd="online" join="member"

@@ -1,7 +1,5 @@
 """A newcomer's usual mistakes get a hint, and following it succeeds."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.shell.support import Shell

@@ -1,7 +1,5 @@
 """Oversized input is refused at once, with a message that fits on a screen."""
 
-from __future__ import annotations
-
 import io
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`pcsx metrics --output` writes into a directory that another account may own."""
 
-from __future__ import annotations
-
 from pcsx.shell.commands.metrics import _write
 
 

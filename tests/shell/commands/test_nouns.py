@@ -1,7 +1,5 @@
 """Commands for properties, nodes, fence devices, ACLs, alerts and tags."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.shell.support import Shell

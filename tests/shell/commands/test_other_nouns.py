@@ -1,7 +1,5 @@
 """The other commands of pcs and crm: recipes, booth, reports and backups."""
 
-from __future__ import annotations
-
 import json
 import tarfile
 from pathlib import Path

@@ -1,7 +1,5 @@
 """pcsx refuses and accepts the same commands as pcs, and creates the same XML."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.shell.support import Shell

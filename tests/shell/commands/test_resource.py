@@ -1,12 +1,10 @@
 """Resource commands: what they write to the CIB, and what they refuse."""
 
-from __future__ import annotations
-
 import json
 
 import pytest
 
-from tests.shell.support import Shell
+from tests.shell.support import EMPTY, Shell
 
 SERVICE = "resource create web ocf:test:Service path=/srv"
 
@@ -209,8 +207,6 @@ def test_commands_that_config_prints_make_the_same_resources_again(shell: Shell)
 
 
 def _empty() -> bytes:
-    from tests.shell.support import EMPTY
-
     return EMPTY
 
 

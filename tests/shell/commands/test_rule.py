@@ -1,7 +1,5 @@
 """Commands that test a rule, test a user's access, and show a resource's relations."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.shell.support import Shell

@@ -1,7 +1,5 @@
 """Each topology of the manual places services as described there, also when a node dies."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from random import Random

@@ -1,7 +1,5 @@
 """Ticket commands: what they refuse without confirmation, and what they show."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.shell.support import Shell

@@ -1,7 +1,5 @@
 """Deleting a resource that is running, and is unmanaged or provides storage."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.pe.small import cluster, primitive, started

@@ -3,8 +3,6 @@
 The words are the facts of an interface: which commands pcs 0.11 and 0.12 and crm have.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import click

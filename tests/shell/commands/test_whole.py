@@ -1,7 +1,5 @@
 """Commands that apply, save, load, convert, draw and restore the whole configuration."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

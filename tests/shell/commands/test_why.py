@@ -1,7 +1,5 @@
 """`why` and `simulate`, with its long options, on a CIB file."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Completion and highlighting follow the expected type and agent metadata, and never raise."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The fast path of completion offers exactly the parameters that the full shell offers."""
 
-from __future__ import annotations
-
 import json
 import socket
 import threading

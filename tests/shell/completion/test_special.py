@@ -1,7 +1,5 @@
 """Completion of words that are in no configuration."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.shell.support import Shell, shell

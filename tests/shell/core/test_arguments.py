@@ -1,7 +1,5 @@
 """Missing and surplus arguments are named, as the usage line has them."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """Every error code that pcsx can return has an explanation, and no explanation is unused."""
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Iterator

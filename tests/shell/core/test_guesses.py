@@ -1,7 +1,5 @@
 """Unknown commands lead to the right one, and help is complete."""
 
-from __future__ import annotations
-
 import re
 
 import click

@@ -1,7 +1,5 @@
 """The grouped help of the largest levels names what there is, in few words."""
 
-from __future__ import annotations
-
 import click
 import pytest
 

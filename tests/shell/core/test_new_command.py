@@ -1,7 +1,5 @@
 """A new command with new options needs only the file that ARCHITECTURE.md shows."""
 
-from __future__ import annotations
-
 import re
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Each option that a command accepts is read somewhere in what the command calls."""
 
-from __future__ import annotations
-
 import dis
 import functools
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The first screen is short, and each command is in one list or is an alias."""
 
-from __future__ import annotations
-
 import click
 
 from pcsx import cli

@@ -1,7 +1,7 @@
 """Small helpers: a configuration from text, and the text of one."""
 
 from pcsx.cib.document import Cib
-from pcsx.cib.editable import Element, from_xml
+from pcsx.cib.editable import Element, from_xml, seal
 from pcsx.shell.crm.printing import show
 from pcsx.shell.crm.reading import read
 from pcsx.shell.crm.workspace import Workspace
@@ -41,6 +41,4 @@ def as_printed(text: str) -> str:
 
 def plain_cib(workspace: Workspace) -> Cib:
     """Return a document that holds the configuration."""
-    from pcsx.cib.editable import seal
-
     return seal(Cib.from_bytes(b"<cib/>"), workspace.root.copy())

@@ -1,7 +1,5 @@
 """A merge keeps the changes of both sides, and names each definition that both changed."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.cib.document import Cib

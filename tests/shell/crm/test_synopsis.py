@@ -1,7 +1,5 @@
 """Each statement has a synopsis, and every example is a valid statement of its kind."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.shell.core.usage import grammar

@@ -1,7 +1,5 @@
 """The forms of pcs 0.12 and crmsh 5 do what their usage texts say."""
 
-from __future__ import annotations
-
 import json
 import shlex
 

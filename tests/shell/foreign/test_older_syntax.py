@@ -1,12 +1,12 @@
 """The syntax of older guides, and common ways to write values, have the intended effect."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest
 
 from tests.shell.support import Shell, shell
+lazy from pcsx.errors import Failed
+lazy from pcsx.shell.sources.file import FileSource
 
 __all__ = ["shell"]
 
@@ -83,9 +83,6 @@ def test_an_edit_with_faults_is_kept(two: Shell, tmp_path: Path, monkeypatch: py
 
 
 def test_pcs_makes_a_file_that_is_not_there(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
-    from pcsx.errors import Failed
-    from pcsx.shell.sources.file import FileSource
-
     with pytest.raises(Failed, match="No such file"):
         FileSource(str(tmp_path / "new.xml")).cib()
     monkeypatch.setattr("sys.argv", ["/usr/local/sbin/pcs"])

@@ -1,7 +1,5 @@
 """The history tells everything that happened, and undo takes back whole commands."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

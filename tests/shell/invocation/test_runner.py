@@ -1,7 +1,5 @@
 """A command's exit status becomes that of the invocation."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """A load balancer gets "yes" only for a resource that works on this node."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.shell.monitor.local_services import replica_verdict, verdict

@@ -1,7 +1,5 @@
 """Metrics: no series twice, and the names that dashboards for Pacemaker clusters ask for."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The live status screen and metrics: display, selection, filters and events."""
 
-from __future__ import annotations
-
 import copy
 import re
 from typing import Any

@@ -1,7 +1,5 @@
 """The fast path of `pcsx status` prints the same as the full command, or falls back to it."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

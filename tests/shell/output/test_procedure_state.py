@@ -1,7 +1,5 @@
 """Stopped members, pending undos, health checks, drills and alerts in status and metrics."""
 
-from __future__ import annotations
-
 from pcsx.cib.edit import procedures
 from pcsx.shell.monitor.metrics import metrics
 from pcsx.shell.output.status import screen

@@ -1,7 +1,5 @@
 """`pcsx status`: which problems it reports, and its exit status for monitoring."""
 
-from __future__ import annotations
-
 import json
 from datetime import UTC, datetime
 

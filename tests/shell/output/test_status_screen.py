@@ -1,7 +1,5 @@
 """The short screen of `pcsx status`: 5 nodes and 40 resources, well and not."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import pytest

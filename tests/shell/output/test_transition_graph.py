@@ -1,7 +1,5 @@
 """A drawn transition: every real action is a box, nothing overlaps, nothing leaves the picture."""
 
-from __future__ import annotations
-
 import re
 from itertools import combinations
 

@@ -1,7 +1,5 @@
 """Builders for the files of small Pacemaker clusters."""
 
-from __future__ import annotations
-
 import bz2
 from datetime import UTC, datetime
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A stand-in for the tools of a running Pacemaker."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.shell.pacemaker import local, tools

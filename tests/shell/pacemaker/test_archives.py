@@ -1,7 +1,5 @@
 """Reports in archives, mails and directories."""
 
-from __future__ import annotations
-
 import gzip
 import io
 import lzma

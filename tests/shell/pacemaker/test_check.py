@@ -1,7 +1,5 @@
 """`status`, `cluster check` and dry runs on a Pacemaker cluster."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

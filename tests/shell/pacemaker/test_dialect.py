@@ -1,7 +1,5 @@
 """A dry run beside Pacemaker has the meaning of crm or pcs. The constraints are crmsh 4.4's."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.shell.pacemaker.cibs import DATABASE, HOME, device, replay, running, service

@@ -1,7 +1,5 @@
 """Failed fencing in the history of a running Pacemaker, and in a report."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.shell.pacemaker.cibs import HISTORY_QUERY, PAIR, replay, running

@@ -1,7 +1,5 @@
 """`why` and `history` on scheduler inputs, and how reports are read."""
 
-from __future__ import annotations
-
 import bz2
 import gzip
 import re

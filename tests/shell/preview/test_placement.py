@@ -1,7 +1,5 @@
 """A move is simulated first, and is refused with a reason unless it would succeed and last."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import pytest

@@ -1,7 +1,5 @@
 """Helpers that `test_plans.py` shares with other tests."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 from pcsx.cib.document import Cib

@@ -1,7 +1,5 @@
 """A rolling update goes on only when each service has run on one updated node."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """The moves of a drill, and the turns of nodes in a rolling update."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import pytest

@@ -1,7 +1,5 @@
 """The end of the input is not taken for confirmation codes that differ."""
 
-from __future__ import annotations
-
 import io
 from queue import Queue
 from unittest.mock import Mock

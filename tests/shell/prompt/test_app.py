@@ -1,7 +1,5 @@
 """The shell in a real terminal: typed, completed, pasted into, interrupted, left."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -12,7 +10,7 @@ from pcsx.cib.document import Cib
 from tests.shell.support import AGENTS, EMPTY
 from tests.shell.terminal import Terminal, environment
 
-Open = Callable[..., Terminal]
+type Open = Callable[..., Terminal]
 
 
 @pytest.fixture

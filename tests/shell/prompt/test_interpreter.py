@@ -1,7 +1,5 @@
 """The shell's interpreter: levels, command prefixes, and scripts that stop at the first error."""
 
-from __future__ import annotations
-
 import io
 from collections.abc import Callable
 from pathlib import Path
@@ -20,7 +18,7 @@ from tests.shell.support import EMPTY, Ran, Shell, shell
 
 __all__ = ["shell"]
 
-Script = Callable[[str], Ran]
+type Script = Callable[[str], Ran]
 
 
 @pytest.fixture

@@ -1,7 +1,5 @@
 """On the level `configure`, a command joins the working copy, only reads, or asks first."""
 
-from __future__ import annotations
-
 import click
 import pytest
 

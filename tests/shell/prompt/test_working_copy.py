@@ -1,7 +1,5 @@
 """The shell never loses uncommitted work, and asks with a plan of the present."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.shell.prompt.drafts import ShellDraft, abandoned_drafts

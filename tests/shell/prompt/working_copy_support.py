@@ -1,7 +1,5 @@
 """Helpers that `test_working_copy.py` shares with other tests."""
 
-from __future__ import annotations
-
 from pcsx import cli
 from pcsx.shell.core.tree import Tree
 from pcsx.shell.prompt.interpreter import Interpreter

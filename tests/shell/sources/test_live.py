@@ -1,7 +1,5 @@
 """A wait for the cluster ends early where a resource fails again and again."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

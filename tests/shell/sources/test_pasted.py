@@ -1,7 +1,5 @@
 """A CIB inside other text, and what people send in its place."""
 
-from __future__ import annotations
-
 import html
 import re
 import textwrap

@@ -1,7 +1,5 @@
 """Helpers that `test_takeover_steps.py` shares with other tests."""
 
-from __future__ import annotations
-
 from pcsx.cib.document import Cib
 
 HEAD = """<cib crm_feature_set="3.16.1" validate-with="pacemaker-3.9" epoch="1" num_updates="0"

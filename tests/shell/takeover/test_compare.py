@@ -1,7 +1,5 @@
 """The decisions of a takeover: is it the same cluster, and would pcsx leave it alone?"""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.cib.document import Cib

@@ -1,7 +1,5 @@
 """A takeover refuses to make the next failover worse."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.cib.pacemaker.takeover import take_over

@@ -1,7 +1,5 @@
 """Import and takeover refuse where a fence device, sbd or a quorum device would stop working."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Both directions of a takeover carry the running state, and predict what the next manager does."""
 
-from __future__ import annotations
-
 import shutil
 from dataclasses import replace
 

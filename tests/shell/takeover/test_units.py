@@ -1,7 +1,5 @@
 """A takeover refuses the systemd units that depend on the cluster manager that it replaces."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

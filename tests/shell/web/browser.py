@@ -2,8 +2,6 @@
 
 # ruff: noqa: ASYNC110, ASYNC240 (another process is waited for, by what it writes and shows)
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import json

@@ -4,8 +4,6 @@ A stand-in cluster changes one service after the other; measured is the time fro
 arrival at the server until the page has drawn it, and the processor time that the page takes.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 import tempfile

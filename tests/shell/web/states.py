@@ -1,7 +1,5 @@
 """States as the daemon reports them: made up, and those of a real failover."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Event histories as the web UI receives them, merged by the real `EventHistory`."""
 
-from __future__ import annotations
-
 from pcsx.daemon.state.event_history import EventHistory, HistoryEvent, HistoryWritten
 from pcsx.daemon.state.history_text import event_json
 from pcsx.shell.history.recorded_events import NO_HISTORY

@@ -1,7 +1,5 @@
 """The web UI in a real browser shows the whole failover when a node of the demo is killed."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -1,7 +1,5 @@
 """The web UI in a real browser, against a stub cluster with states that are hard to provoke."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`pcsx web` on a real cluster: login links, their permissions, and the view from a lone node."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

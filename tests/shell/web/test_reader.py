@@ -1,7 +1,5 @@
 """A reader of the web UI gets no command and no parameter value, although root runs the server."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """The cluster is followed through the local daemon."""
 
-from __future__ import annotations
-
 import socket
 import threading
 from pathlib import Path

@@ -4,8 +4,6 @@ A case that calls `read_status` then does what the problem's text asks for befor
 such as to repair or power off a node.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 

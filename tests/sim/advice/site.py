@@ -1,7 +1,5 @@
 """A simulated cluster, and an administrator who reads its status."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from pcsx.common.problem_kinds import ProblemKind

@@ -1,7 +1,5 @@
 """Following a problem's advice ends the problem, and makes nothing worse."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from types import SimpleNamespace
 

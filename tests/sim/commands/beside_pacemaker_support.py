@@ -1,7 +1,5 @@
 """Helpers that `test_beside_pacemaker.py` shares with other tests."""
 
-from __future__ import annotations
-
 from pcsx.daemon.events import PacemakerChecked
 from tests.sim.cluster import Cluster
 

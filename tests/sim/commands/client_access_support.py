@@ -1,7 +1,5 @@
 """Helpers that `test_client_access.py` shares with other tests."""
 
-from __future__ import annotations
-
 WEBSITE = """
 <primitive id="power" class="stonith" type="fence_pcsx_demo"/>
 <group id="site"><meta_attributes id="site-m">

@@ -1,7 +1,5 @@
 """Helpers that `test_node_removal.py` shares with other tests."""
 
-from __future__ import annotations
-
 from pcsx.cib.resources.health_checks import HOLDS, configured
 from pcsx.shell.nodes.checks import CheckResult
 from pcsx.shell.procedures import health

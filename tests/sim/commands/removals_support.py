@@ -1,7 +1,5 @@
 """Helpers that `test_removals.py` shares with other tests."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 from pcsx.protocol import Tool

@@ -1,7 +1,5 @@
 """Helpers that `test_rollback.py` shares with other tests."""
 
-from __future__ import annotations
-
 from pcsx.daemon.state.timers import LEASE_MS
 from pcsx.protocol import Tool
 from pcsx.shell.sources.live import LiveSource

@@ -1,7 +1,5 @@
 """pcsx manages nothing while Pacemaker is running on one of its nodes."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

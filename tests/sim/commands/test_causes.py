@@ -1,7 +1,5 @@
 """`why` and `logs` show what the status and the history know, for groups too."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.sim.planning import POWER, WEB, Planning, started

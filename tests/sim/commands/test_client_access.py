@@ -1,7 +1,5 @@
 """A maintenance command does not keep a change after which clients are no longer served."""
 
-from __future__ import annotations
-
 import time
 from contextlib import nullcontext
 

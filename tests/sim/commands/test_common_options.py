@@ -4,8 +4,6 @@ The tests walk the tree of commands. A new command is run with the example in it
 named below as one that only reads, or has a line of its own.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

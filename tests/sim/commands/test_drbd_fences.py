@@ -1,7 +1,5 @@
 """Only a command that names it changes the constraint of DRBD's fence-peer handler."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The locations of a drill end as soon as a real failure needs them gone."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.cib.changes.patch import diff

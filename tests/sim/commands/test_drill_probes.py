@@ -1,7 +1,5 @@
 """A drill passes only if the service responds over the network, and gives up soon if not."""
 
-from __future__ import annotations
-
 import time
 from math import inf
 

@@ -1,7 +1,5 @@
 """A run of a job can stop the job's own service, but only for as long as it lasts."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

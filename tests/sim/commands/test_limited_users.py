@@ -1,7 +1,5 @@
 """Whoever may make a change gets its safeguards, and no other rights."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

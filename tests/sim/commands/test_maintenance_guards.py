@@ -1,7 +1,5 @@
 """Commands refuse steps around a maintenance that would undo the administrator's work."""
 
-from __future__ import annotations
-
 from tests.sim.cluster import Cluster
 
 RESOURCES = """

@@ -1,7 +1,5 @@
 """Commands fail with the agent's reason when a guest cannot migrate, and retry when repeated."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.protocol import NodeStop

@@ -1,7 +1,5 @@
 """A service that its agent finds by the resource's id does not run twice after a rename."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """A node is removed only after its services have turned out to be healthy on other nodes."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.daemon.effects import DiscardClusterState

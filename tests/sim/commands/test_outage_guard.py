@@ -1,7 +1,5 @@
 """The guard before every change, through the real shell on a simulated cluster."""
 
-from __future__ import annotations
-
 import json
 import sys
 

@@ -1,7 +1,5 @@
 """The shell asks all nodes about a change, and does not depend on their answers."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from types import SimpleNamespace
 

@@ -1,7 +1,5 @@
 """The guard's verdicts agree with what random operations really do (`tests/sim/operations.py`)."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.sim.operations import WRONG, operations_of

@@ -1,7 +1,5 @@
 """Removed resources stop in their old order, whichever command has removed them."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """What commands say about resources and constraints that are no longer configured."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.sim.commands.removals_support import Site

@@ -1,7 +1,5 @@
 """Scripts and the shell hear the truth when they repeat a command, or meet a restart or a rival."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx import cli

@@ -1,7 +1,5 @@
 """A move or change that leaves a service down or unhealthy is rolled back."""
 
-from __future__ import annotations
-
 import signal
 import time
 

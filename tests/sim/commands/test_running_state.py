@@ -1,7 +1,5 @@
 """No way of replacing the configuration turns running state back; a change by name still works."""
 
-from __future__ import annotations
-
 import io
 import shlex
 from pathlib import Path

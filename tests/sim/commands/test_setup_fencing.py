@@ -1,7 +1,5 @@
 """A new cluster uses its watchdogs unless it is told otherwise."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.cib.properties.cluster_options import cluster_options

@@ -1,7 +1,5 @@
 """`pcsx status wait` succeeds only with quorum."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.sim.resources.left_running_support import start_cluster

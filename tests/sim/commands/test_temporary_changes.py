@@ -1,7 +1,5 @@
 """Temporary and timed changes end when they should, and revert nothing that others have set."""
 
-from __future__ import annotations
-
 import io
 from contextlib import suppress
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """What the guard could not check is reported, and verified afterwards."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.readiness.reports import EXCUSED, LATE, empty_report

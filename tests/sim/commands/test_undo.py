@@ -1,7 +1,5 @@
 """`undo` takes back what a person did, and never what an agent wrote."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.protocol import Tool

@@ -1,7 +1,5 @@
 """`pcsx install-unit --remove` passes the same review as `pcsx cluster stop`."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.errors import Failed

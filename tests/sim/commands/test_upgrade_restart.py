@@ -1,7 +1,5 @@
 """The restart of `pcsx install-unit --restart` never costs other nodes their quorum."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 

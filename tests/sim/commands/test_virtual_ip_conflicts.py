@@ -1,7 +1,5 @@
 """A link or a witness cannot get the address of a virtual IP."""
 
-from __future__ import annotations
-
 from pcsx.protocol import LinkChange, Tool, WitnessAdd
 from pcsx.ring.transport.first_trust import Token
 from tests.sim.cluster import Cluster

@@ -1,7 +1,5 @@
 """`--wait` ends with 0 only in the state that the command asks for, also if it changed nothing."""
 
-from __future__ import annotations
-
 import io
 import json
 from dataclasses import replace

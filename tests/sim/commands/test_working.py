@@ -1,7 +1,5 @@
 """All commands have one meaning of "it works", and judge only the services that they affect."""
 
-from __future__ import annotations
-
 from contextlib import nullcontext
 
 import pytest

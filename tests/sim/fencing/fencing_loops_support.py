@@ -1,7 +1,5 @@
 """Helpers that `test_fencing_loops.py` shares with other tests."""
 
-from __future__ import annotations
-
 from pcsx.agents.types import Exit
 from tests.sim.cluster import Cluster
 

@@ -1,7 +1,5 @@
 """A cluster that only watchdogs fence, with one service that must run once."""
 
-from __future__ import annotations
-
 from tests.sim.cluster import PREVIOUS, Cluster
 
 SERVICE = '<primitive id="db" class="ocf" provider="pcsx" type="dummy"/>'

@@ -1,7 +1,5 @@
 """A node on which an agent is broken never ends or restarts the service on another node."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.agents.types import Exit

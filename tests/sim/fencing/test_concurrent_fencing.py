@@ -1,7 +1,5 @@
 """Concurrent fencing requests, and which member runs a device that only some may use."""
 
-from __future__ import annotations
-
 from pcsx.protocol import Fence
 from tests.sim.chaos import RESOURCES
 from tests.sim.cluster import Cluster

@@ -1,7 +1,5 @@
 """With only watchdogs, a node whose stop fails is ordered to reset itself."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.daemon.member import watchdog_keeper

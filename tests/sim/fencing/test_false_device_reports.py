@@ -1,7 +1,5 @@
 """A fence device that falsely reports success voids the guarantees, but only for a short time."""
 
-from __future__ import annotations
-
 from tests.sim.chaos import EXCLUSIVE, RESOURCES
 from tests.sim.cluster import Cluster
 

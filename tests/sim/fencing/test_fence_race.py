@@ -1,7 +1,5 @@
 """One node of two survives a broken link, however slowly the fence devices cut the power."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.protocol import Fence

@@ -1,7 +1,5 @@
 """Failover readiness follows the fencer's own rule, and every result of a fence device."""
 
-from __future__ import annotations
-
 import pytest
 from lxml import etree
 

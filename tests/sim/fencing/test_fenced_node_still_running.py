@@ -1,7 +1,5 @@
 """A node that was fenced, runs on and cannot stop its resources resets its machine."""
 
-from __future__ import annotations
-
 from pcsx.agents.types import Exit
 from tests.sim.chaos import RESOURCES
 from tests.sim.cluster import Cluster

@@ -1,7 +1,5 @@
 """Exactly one member executes a fencing, also when a member lost with the target returns."""
 
-from __future__ import annotations
-
 from tests.sim.cluster import Cluster
 from tests.sim.faults import Faults
 from tests.sim.machine import Machine

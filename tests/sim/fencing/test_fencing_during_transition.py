@@ -1,7 +1,5 @@
 """A confirmed fencing does not end the transition that waits for it."""
 
-from __future__ import annotations
-
 from tests.sim.chaos import EXCLUSIVE, RESOURCES
 from tests.sim.cluster import Cluster
 

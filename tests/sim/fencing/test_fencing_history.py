@@ -1,7 +1,5 @@
 """The fencing history is the same on every node, and an administrator can clear it."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

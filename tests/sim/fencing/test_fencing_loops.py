@@ -1,8 +1,6 @@
 """Fencing ends: nodes do not switch each other off for good, and no resource has them fenced for
 ever or takes the cluster's quorum."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC, datetime
 

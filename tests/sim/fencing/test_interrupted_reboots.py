@@ -1,7 +1,5 @@
 """A node that was switched off for a reboot gets its power back, whoever is lost meanwhile."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.daemon import events

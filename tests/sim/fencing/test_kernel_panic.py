@@ -1,7 +1,5 @@
 """After a kernel panic, the crash kernel's notice replaces only the failure timeout."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """A leader that is lost right after a fencing may be the only one who knew that it is decided."""
 
-from __future__ import annotations
-
 from tests.sim.chaos import EXCLUSIVE, RESOURCES
 from tests.sim.cluster import Cluster
 

@@ -1,7 +1,5 @@
 """A node that cannot fence shows why, and the way out that it shows works."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.protocol import ConfirmFence

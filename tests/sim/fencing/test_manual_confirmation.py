@@ -1,7 +1,5 @@
 """`stonith confirm` is accepted, whichever nodes the fence devices cover."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.protocol import ConfirmFence, FenceHistory

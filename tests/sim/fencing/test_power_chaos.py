@@ -3,8 +3,6 @@
 The invariants must hold whatever the devices report, as long as they cut power when they say so.
 """
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """A lost node counts as fenced without a power action if its devices report that it is off."""
 
-from __future__ import annotations
-
 from functools import partial
 
 import pytest

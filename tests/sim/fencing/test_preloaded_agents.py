@@ -1,7 +1,5 @@
 """The fence agent for a silent node has loaded before the decision to fence that node."""
 
-from __future__ import annotations
-
 from tests.sim.chaos import RESOURCES
 from tests.sim.cluster import Cluster
 

@@ -1,7 +1,5 @@
 """A fence device that reports the power of some seconds ago does not cause a takeover."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.sim.chaos import RESOURCES

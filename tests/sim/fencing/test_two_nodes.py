@@ -1,7 +1,5 @@
 """The survivor of two nodes continues only with proof, whichever node fences and however late."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.cib.state.sbd_report import ATTRIBUTE, ReaderReport

@@ -1,7 +1,5 @@
 """A node that loses power after its daemon left services running is recovered, or is critical."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.sim.chaos import EXCLUSIVE, RESOURCES

@@ -1,7 +1,5 @@
 """Which nodes watchdog fencing relies on, and which it resets."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest
@@ -16,6 +14,8 @@ from tests.sim.fencing.watchdog_support import (
     watchdog_resets,
     watched,
 )
+lazy from pcsx.agents.types import Exit
+lazy from pcsx.daemon import events
 
 
 def test_cut_off_node_stops_its_services_before_they_start_elsewhere():
@@ -119,8 +119,6 @@ def test_neither_of_a_pair_ends_itself_with_the_link_between_them():
 
 
 def test_an_orderly_leave_disarms_the_watchdog():
-    from pcsx.daemon import events
-
     cluster = watched(stonith_watchdog_timeout="-1")
     leaver = cluster.machines[3]
     cluster._step_node(leaver, events.Terminate())
@@ -135,8 +133,6 @@ def _fails_to_stop(cluster: Cluster, id: int) -> None:
     does: Callable[..., object] = machine.run_agent
 
     def run_agent(invocation):
-        from pcsx.agents.types import Exit
-
         if invocation.argv[-1] == "stop":
             return Exit(code=1, took_ms=5)
         return does(invocation)
@@ -155,8 +151,6 @@ def test_without_fencing_a_stop_that_fails_is_ended_by_the_watchdog():
 
 
 def test_one_that_leaves_and_cannot_stop_says_no_farewell():
-    from pcsx.daemon import events
-
     cluster = watched(3, stonith_watchdog_timeout="-1")
     lost = place_of(cluster, "vip")
     _fails_to_stop(cluster, lost)

@@ -1,7 +1,5 @@
 """Status, advice and warnings are true for a cluster that only watchdogs fence."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.common import problem_kinds as kinds

@@ -1,7 +1,5 @@
 """`pcsx stonith watchdog`: one command arms all watchdogs or none, and one disarms them."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.protocol import ClusterJoin, ClusterToken

@@ -1,7 +1,5 @@
 """A node that loses its lease stops its services, stays up, and gets them back."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.daemon import events

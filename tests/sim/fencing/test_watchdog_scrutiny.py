@@ -1,7 +1,5 @@
 """A watchdog that fails, hangs or fires at the wrong time is reported, and not relied on."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """When a node is reset by its watchdog, and when the others take over from it."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.daemon.controller import fencing_cases

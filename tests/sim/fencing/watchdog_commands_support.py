@@ -1,7 +1,5 @@
 """Helpers that `test_watchdog_commands.py` shares with other tests."""
 
-from __future__ import annotations
-
 from tests.sim.cluster import Cluster
 from tests.sim.configurations import DB
 from tests.sim.fencing.watchdog_support import WATCHDOG_MS

@@ -1,7 +1,5 @@
 """Helpers that `test_watchdog.py` shares with other tests."""
 
-from __future__ import annotations
-
 from pcsx.daemon.state.watchdog_attribute import WATCHDOG
 from tests.sim.chaos import EXCLUSIVE, RESOURCES
 from tests.sim.cluster import Cluster

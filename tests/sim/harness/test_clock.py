@@ -1,7 +1,5 @@
 """The clocks of simulated machines: they drift and stand still, and never run backwards."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

@@ -1,7 +1,5 @@
 """The checks on cloned machines and bad disks catch a daemon that is broken on purpose."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """The generator draws only valid scenarios, and the runner counts what really occurred."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """The linearizability checker accepts and refuses the right histories, and checks real clusters."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

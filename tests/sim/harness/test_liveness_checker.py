@@ -1,7 +1,5 @@
 """The liveness checker detects a cluster that never recovers, or does not stay recovered."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.daemon.member.state_repair import StateRepair

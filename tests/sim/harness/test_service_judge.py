@@ -1,7 +1,5 @@
 """The service judge sees second copies and missing services on every kind of node."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.agents.types import Invocation

@@ -1,7 +1,5 @@
 """Helpers that `test_cluster_key_rotation.py` shares with other tests."""
 
-from __future__ import annotations
-
 from pcsx.daemon.member.member import Member
 from tests.sim.cluster import Cluster
 

@@ -1,7 +1,5 @@
 """Helpers that `test_daemon_restart.py` shares with other tests."""
 
-from __future__ import annotations
-
 from pcsx.protocol import Tool
 from tests.sim.cluster import Cluster
 

@@ -1,7 +1,5 @@
 """Helpers that `test_feature_levels.py` shares with other tests."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from pcsx.daemon.member.member import Member

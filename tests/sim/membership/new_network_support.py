@@ -1,7 +1,5 @@
 """Helpers that `test_new_network.py` shares with other tests."""
 
-from __future__ import annotations
-
 from tests.sim.cluster import Cluster
 
 

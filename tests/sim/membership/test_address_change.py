@@ -1,7 +1,5 @@
 """A node gets another address while the cluster runs: it stays in the view."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.protocol import LinkChange, NodeStop

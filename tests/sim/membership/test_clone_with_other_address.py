@@ -1,7 +1,5 @@
 """A copy of a machine at another address is never its original; a machine that moved is found."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.daemon.state.node_states import LOG

@@ -1,7 +1,5 @@
 """A copy that has the addresses of its original gets no session while the original is heard."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

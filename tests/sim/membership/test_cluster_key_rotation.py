@@ -1,7 +1,5 @@
 """A machine that was off while the cluster changed its key is soon back in the view."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.daemon.joining.key_recovery import ISOLATION_DELAY_MS

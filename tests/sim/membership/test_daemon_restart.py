@@ -1,7 +1,5 @@
 """Transient attributes outlive a restart of the daemon, but no reboot, fencing or cluster stop."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.cib.state.saved_attributes import SavedAttributes

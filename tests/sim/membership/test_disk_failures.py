@@ -1,7 +1,5 @@
 """A node whose disk fails or hangs costs no more than a dead node, and status names it."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.daemon.events import DiskHasRoom, Terminate

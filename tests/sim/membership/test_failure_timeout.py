@@ -1,7 +1,5 @@
 """The failure timeout can be changed while the cluster runs, and every wait follows it."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.protocol import QuorumUpdate

@@ -1,7 +1,5 @@
 """Rolling upgrades: old and new releases run together, and raise the feature level in one step."""
 
-from __future__ import annotations
-
 from itertools import takewhile
 
 import pytest

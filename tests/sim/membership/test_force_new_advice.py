@@ -1,7 +1,5 @@
 """Advice around `force-new` warns of a split brain, and sends the other nodes to `rejoin`."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pcsx

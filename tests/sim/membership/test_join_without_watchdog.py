@@ -1,7 +1,5 @@
 """A cluster that relies on watchdogs admits only a node that it could fence."""
 
-from __future__ import annotations
-
 from pcsx.protocol import RemoteAdd
 from tests.sim.cluster import Cluster
 from tests.sim.fencing.watchdog_commands_support import ENABLE, unarmed

@@ -1,7 +1,5 @@
 """A leader that is confirmed late does not stop the services of a view that has the votes."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.daemon.member.leader_wait import LEADER_WAIT_MS

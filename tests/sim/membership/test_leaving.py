@@ -1,7 +1,5 @@
 """A node that gets several kinds of request to leave carries out all of them."""
 
-from __future__ import annotations
-
 from random import Random
 
 from pcsx.daemon import events

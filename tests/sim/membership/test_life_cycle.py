@@ -1,7 +1,5 @@
 """A node's life cycle: each request to leave is answered, whatever else is asked meanwhile."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.daemon.effects import ExitDaemon

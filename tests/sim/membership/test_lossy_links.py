@@ -1,7 +1,5 @@
 """Status reports a link that loses packets, and no link of a cluster that is merely slow."""
 
-from __future__ import annotations
-
 from pcsx.daemon.events import Load
 from tests.sim.cluster import Cluster
 from tests.sim.faults import Faults

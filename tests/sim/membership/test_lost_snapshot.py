@@ -1,7 +1,5 @@
 """A node that has lost its log, snapshots and votes returns, and counts only once it caught up."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.daemon.state.lost_snapshot import placeholder_snapshot

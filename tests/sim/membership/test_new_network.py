@@ -1,7 +1,5 @@
 """A cluster, or its only node, moves to another network."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.daemon.events import Load

@@ -1,7 +1,5 @@
 """A node's own key changes while it runs: nobody misses it, and the old key opens nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

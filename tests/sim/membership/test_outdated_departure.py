@@ -1,7 +1,5 @@
 """A node's clean departure says nothing about a later run of its daemon."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.common import problem_kinds as kinds

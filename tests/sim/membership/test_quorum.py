@@ -1,7 +1,5 @@
 """Changing quorum options and votes on simulated clusters."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """A node returns although every node that it knew was replaced, and the cluster's key changed."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.protocol import ClusterForceNew, ClusterRejoin, NodeRemove, NodeStart, NodeStop

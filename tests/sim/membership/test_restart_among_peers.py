@@ -1,7 +1,5 @@
 """The peers of a restarted daemon connect to it at different times. That costs them nothing."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.sim.resources.left_running_support import start_cluster

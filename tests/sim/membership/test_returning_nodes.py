@@ -1,7 +1,5 @@
 """A node that was away comes back, whatever became of the cluster's nodes meanwhile."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

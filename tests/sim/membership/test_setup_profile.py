@@ -1,7 +1,5 @@
 """`cluster setup` gives virtual machines their timing profile, unless the user sets the timers."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.errors import Failed

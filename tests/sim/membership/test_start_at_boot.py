@@ -1,7 +1,5 @@
 """`cluster enable NODE` has that node's own service manager start its daemon at boot."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """`cluster stop` and `cluster start` end with 0 only if the node is stopped, or is in and stays."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.agents.types import Exit

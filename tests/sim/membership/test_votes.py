@@ -1,7 +1,5 @@
 """A change of votes is refused if the online nodes would lose quorum."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.protocol import NodeRemove, QuorumInfo, QuorumUpdate

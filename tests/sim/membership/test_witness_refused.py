@@ -1,7 +1,5 @@
 """A witness that would cost a cluster its quorum is refused before it is asked for its vote."""
 
-from __future__ import annotations
-
 import os
 
 from pcsx.protocol import WitnessAdd

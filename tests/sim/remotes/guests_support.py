@@ -1,7 +1,5 @@
 """Helpers that `test_guests.py` shares with other tests."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from tests.sim.chaos import EXCLUSIVE, RESOURCES

@@ -1,7 +1,5 @@
 """Helpers that `test_hands_off.py` shares with other tests."""
 
-from __future__ import annotations
-
 from lxml import etree
 
 from tests.sim.cluster import set_property

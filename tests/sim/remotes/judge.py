@@ -1,15 +1,9 @@
 """The invariants M1 to M9 of remote nodes, checked after each step where they apply."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from pcsx.daemon import effects as out
 from pcsx.daemon.remote.node_side.remote_node import RemoteNode
-
-if TYPE_CHECKING:
-    from tests.sim.cluster import Cluster
-    from tests.sim.machine import Machine
+lazy from tests.sim.cluster import Cluster
+lazy from tests.sim.machine import Machine
 
 
 class RemoteJudge:

@@ -1,7 +1,5 @@
 """Helpers that `test_migration.py` shares with other tests."""
 
-from __future__ import annotations
-
 from tests.sim.faults import Faults
 from tests.sim.remotes.world import RemoteCluster
 from tests.sim.resources.live_migration_support import DB

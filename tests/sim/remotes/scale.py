@@ -5,8 +5,6 @@ replaced by a cheap checksum. Processor time is that of the daemons' steps alone
 simulator. Memory is that of all daemons together, divided by the number of remote nodes.
 """
 
-from __future__ import annotations
-
 import argparse
 import gc
 import time

@@ -1,7 +1,5 @@
 """Bundles: replicas run in containers, are promoted, and are recovered with their hosts."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """A service on a remote or guest node keeps its claim when the cluster loses sight of the node."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.sim.remotes.guests_support import host_of, hosted

@@ -1,7 +1,5 @@
 """A remote or guest node that was deleted does not hold its services for ever."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.daemon.state.ledger import Ledger

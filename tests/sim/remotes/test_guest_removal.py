@@ -1,7 +1,5 @@
 """A guest or remote node that is no longer configured stays under control until it is drained."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.agents.types import Exit

@@ -1,7 +1,5 @@
 """Guest nodes: virtual machines that run as resources, and that run resources themselves."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The daemon of a remote node ends when it is asked to, and stops nothing that is left alone."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.sim.remotes.guests_support import hosted

@@ -1,7 +1,5 @@
 """A service that migrates live to a remote node runs once, although that node is lost meanwhile."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.sim.faults import Faults

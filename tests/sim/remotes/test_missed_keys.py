@@ -1,7 +1,5 @@
 """A remote node reconnects although the members' keys have changed while it was not connected."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.protocol import NodeKeyRotate

@@ -1,7 +1,5 @@
 """Containers of bundles on remote nodes serve like those on cluster nodes."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.sim.chaos import RESOURCES

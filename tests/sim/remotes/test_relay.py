@@ -1,7 +1,5 @@
 """M6: a remote node that answers any member is not fenced, and a broken stream loses nothing."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.daemon.remote.cluster_side import relay

@@ -1,7 +1,5 @@
 """Remote nodes run services, change their connection host, are lost and fenced, and return."""
 
-from __future__ import annotations
-
 import pytest
 from lxml import etree
 

@@ -1,7 +1,5 @@
 """Without ACLs too, a remote node gets only the secrets of resources that it can run."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx import protocol as ask

@@ -1,7 +1,5 @@
 """An operation on a remote node keeps its orders while the member that is connected changes."""
 
-from __future__ import annotations
-
 import pytest
 from lxml import etree
 

@@ -1,7 +1,5 @@
 """A remote node may still run services when all cluster nodes have restarted and forgotten them."""
 
-from __future__ import annotations
-
 from unittest.mock import Mock
 
 import pytest

@@ -1,7 +1,5 @@
 """The invariants of remote nodes catch variants that are broken on purpose."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.daemon.member.remote_reports import RemoteReports

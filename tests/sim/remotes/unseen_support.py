@@ -1,7 +1,5 @@
 """Helpers that `test_unseen.py` shares with other tests."""
 
-from __future__ import annotations
-
 from tests.sim.remotes.world import RemoteCluster
 from tests.sim.resources.left_running_support import set_meta
 

@@ -1,7 +1,5 @@
 """Remote nodes and members that are broken on purpose. The invariants must catch each of them."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from pcsx.daemon.effects import Effect

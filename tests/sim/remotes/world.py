@@ -1,7 +1,5 @@
 """The settings of `Cluster` for scripted tests of remote nodes, guest nodes and bundles."""
 
-from __future__ import annotations
-
 from tests.sim.cluster import Cluster
 from tests.sim.provisioning import CONNECTION, KEY, append_to
 

@@ -1,7 +1,5 @@
 """Helpers that `test_diverged_state.py` shares with other tests."""
 
-from __future__ import annotations
-
 from tests.sim.cluster import Cluster
 from tests.sim.membership.cluster_key_rotation_support import members_of
 

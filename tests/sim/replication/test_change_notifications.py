@@ -1,7 +1,5 @@
 """A client that waits for the next change hears of each, and of nothing else."""
 
-from __future__ import annotations
-
 from pcsx.daemon.status.change_waiters import ChangeWaiters
 from pcsx.protocol import NextChange
 from tests.sim.cluster import set_property

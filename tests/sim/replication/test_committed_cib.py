@@ -1,7 +1,5 @@
 """Users see and edit the configuration as it was committed, not as the scheduler reads it."""
 
-from __future__ import annotations
-
 from lxml import etree
 
 from pcsx.protocol import GetCib

@@ -1,7 +1,5 @@
 """Messages of groups keep their order on the direct path, beside it, and without it."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """A node whose state has diverged from the log stops using it, and copies the leader's."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.cib.properties.attributes import property_of

@@ -1,7 +1,5 @@
 """A fresh read has all that was acknowledged anywhere before it was asked for, or is refused."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

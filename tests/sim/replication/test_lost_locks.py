@@ -1,7 +1,5 @@
 """A lock that its holder lost is given on, but only once that holder had time to stop its work."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.daemon.services.locks import LOST_WAIT_MS

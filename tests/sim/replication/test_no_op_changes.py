@@ -1,7 +1,5 @@
 """Only a node that knows the newest configuration answers that there is nothing to change."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.protocol import QuorumUpdate, TicketSet, Tool

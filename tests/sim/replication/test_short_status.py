@@ -1,7 +1,5 @@
 """After a loss members leave out the records that all have, and only those."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,13 +1,12 @@
 """Snapshots are written and read in the background while the cluster keeps working."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.daemon import effects as out
 from pcsx.ring.log import applying
 from tests.sim.cluster import Cluster, set_property
 from tests.sim.machine import Machine
+lazy from pcsx.daemon.events import StateWritten
 
 POWER = '<primitive id="power" class="stonith" type="fence_pcsx_demo"/>'
 
@@ -70,8 +69,6 @@ def test_copied_log_is_read_before_it_is_used(monkeypatch: pytest.MonkeyPatch) -
 
 
 def test_an_answer_for_a_member_that_has_left_the_ring_is_dropped() -> None:
-    from pcsx.daemon.events import StateWritten
-
     cluster = settled(5)
     node = cluster.machines[1].node
     assert node is not None and node.member is not None

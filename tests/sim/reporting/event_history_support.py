@@ -1,7 +1,5 @@
 """Helpers that `test_event_history.py` shares with other tests."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from typing import Any

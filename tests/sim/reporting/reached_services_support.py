@@ -1,7 +1,5 @@
 """Helpers that `test_reached_services.py` shares with other tests."""
 
-from __future__ import annotations
-
 from pcsx.readiness.round_model import Examination
 
 

@@ -1,7 +1,5 @@
 """Helpers that `test_recovery_status.py` shares with other tests."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from pcsx.daemon.status.answers import cluster_of, nodes_of

@@ -1,7 +1,5 @@
 """Every outage raises an alert, which any node delivers and no rejection holds up."""
 
-from __future__ import annotations
-
 import pytest
 from lxml import etree
 

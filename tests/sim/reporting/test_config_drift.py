@@ -1,7 +1,5 @@
 """The members compare configuration files with one key, and do not warn of outdated reports."""
 
-from __future__ import annotations
-
 from pcsx.common.readiness_model import SourceDigest
 from pcsx.daemon import effects
 from pcsx.protocol import CheckReadiness

@@ -1,7 +1,5 @@
 """The event history survives the loss of any node, and each incident sends one alert."""
 
-from __future__ import annotations
-
 import json
 import re
 

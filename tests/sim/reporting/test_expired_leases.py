@@ -1,7 +1,5 @@
 """A lost node that only its watchdog can fence may have stayed up, so it is not called fenced."""
 
-from __future__ import annotations
-
 import json
 import re
 from dataclasses import replace

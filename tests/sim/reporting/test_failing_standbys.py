@@ -1,7 +1,5 @@
 """The cluster tries a standby that is rated "will fail" last, in drains and in failovers."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.sim.planning import POWER, WEB, Planning

@@ -1,7 +1,5 @@
 """Every node gives the same answer to "can a node fail?", and names each silent fault."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.daemon import events

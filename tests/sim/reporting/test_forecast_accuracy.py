@@ -1,7 +1,5 @@
 """Failover readiness never promises a recovery that the simulator does not deliver."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.sim.losses import forecasts, losses_of, stays_down

@@ -1,7 +1,5 @@
 """The journals of a cluster: each change once, with its node; where services go, and why."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from tests.sim.chaos import RESOURCES

@@ -1,7 +1,5 @@
 """Readiness is never green while a service is down, and stays calm during planned work."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.protocol import FailResource

@@ -1,7 +1,5 @@
 """The status, readiness, placement and drills share one verdict on each virtual IP."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.common.history_model import EventTask

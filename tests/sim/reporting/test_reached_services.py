@@ -1,7 +1,5 @@
 """A service is tested on a node only after another node has connected to its virtual IP."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.daemon import events

@@ -1,7 +1,5 @@
 """Status during a recovery shows the lost nodes, what the cluster waits for, and what to do."""
 
-from __future__ import annotations
-
 import re
 
 from pcsx.common.status_model import leaves

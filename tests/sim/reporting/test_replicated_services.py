@@ -1,7 +1,5 @@
 """Status, readiness, the guard and promotion follow what an adapter observes of a stock agent."""
 
-from __future__ import annotations
-
 from contextlib import nullcontext
 
 import pytest

@@ -1,7 +1,5 @@
 """A standby with another disk is known to fail, also once the active node has been lost."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Any node can show the stored scheduler decisions, and a restart loses none."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from pcsx.protocol import Transitions

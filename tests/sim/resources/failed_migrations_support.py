@@ -1,7 +1,5 @@
 """Helpers that `test_failed_migrations.py` shares with other tests."""
 
-from __future__ import annotations
-
 from tests.sim.faults import Faults
 
 STORAGE = (

@@ -1,7 +1,5 @@
 """Helpers that `test_left_running.py` shares with other tests."""
 
-from __future__ import annotations
-
 from lxml import etree
 
 from pcsx.common.status_model import leaves

@@ -1,7 +1,5 @@
 """Helpers that `test_live_migration.py` shares with other tests."""
 
-from __future__ import annotations
-
 DB = """
 <primitive id="db" class="ocf" provider="pcsx" type="dummy">
   <meta_attributes id="m"><nvpair id="m-m" name="allow-migrate" value="true"/></meta_attributes>

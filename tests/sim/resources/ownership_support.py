@@ -1,7 +1,5 @@
 """Helpers that `test_ownership.py` shares with other tests."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from pcsx.daemon.state.node_states import NodeHistory

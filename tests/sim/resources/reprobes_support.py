@@ -1,7 +1,5 @@
 """Helpers that `test_reprobes.py` shares with other tests."""
 
-from __future__ import annotations
-
 import pytest
 from lxml import etree
 

@@ -1,7 +1,5 @@
 """Helpers that `test_scheduler_faults.py` shares with other tests."""
 
-from __future__ import annotations
-
 from lxml import etree
 
 from pcsx.daemon import events

@@ -1,7 +1,5 @@
 """A claim ends on direct evidence or on an administrator's word, and on nothing else."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.agents.types import Exit

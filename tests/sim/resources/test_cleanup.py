@@ -1,7 +1,5 @@
 """Cleanup and reported failures in a whole cluster."""
 
-from __future__ import annotations
-
 from pcsx.protocol import Cleanup, FailResource
 from tests.sim.chaos import RESOURCES
 from tests.sim.cluster import Cluster

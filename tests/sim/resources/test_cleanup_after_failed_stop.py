@@ -1,7 +1,5 @@
 """A cleanup does not make the cluster forget a deleted resource that could not be stopped."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.protocol import Cleanup

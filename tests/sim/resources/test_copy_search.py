@@ -1,7 +1,5 @@
 """The DC finds services that run where it did not start them, and changes nothing."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

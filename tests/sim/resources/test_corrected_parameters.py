@@ -1,7 +1,5 @@
 """A start that failed because of a wrong parameter is retried once the parameter is corrected."""
 
-from __future__ import annotations
-
 from pcsx.agents.types import Exit
 from tests.sim.machine import Machine
 from tests.sim.remotes.world import RemoteCluster

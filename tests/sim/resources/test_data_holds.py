@@ -1,7 +1,5 @@
 """An application with local data runs only on the node that has it, until the user chooses."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.daemon.state.ledger import Ledger

@@ -1,7 +1,5 @@
 """A guest is neither restarted nor run twice when its live migration fails or is interrupted."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

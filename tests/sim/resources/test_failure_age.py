@@ -1,7 +1,5 @@
 """The age of a failure is judged by the DC's clock, whatever the clock of its node shows."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.sim.cluster import Cluster

@@ -1,7 +1,5 @@
 """A guest keeps running and monitored when its agent changes from VirtualDomain to ocf:pcsx:vm."""
 
-from __future__ import annotations
-
 from tests.sim.guests import Hosts, guest
 
 

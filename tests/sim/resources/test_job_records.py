@@ -1,7 +1,5 @@
 """A job's record is durable, is replaced by only one of two writers, and is no configuration."""
 
-from __future__ import annotations
-
 import json
 
 from pcsx.daemon.state.ledger import Ledger

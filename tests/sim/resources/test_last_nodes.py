@@ -1,7 +1,5 @@
 """After a stop or a power cut of all nodes, each service returns to its last node."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.daemon.state.ledger import Ledger

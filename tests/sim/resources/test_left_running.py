@@ -3,8 +3,6 @@
 They count as running there until their node is fenced, is confirmed to be off, or is back.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.daemon import events

@@ -1,7 +1,5 @@
 """A service that migrates live runs once, whatever happens to the nodes meanwhile."""
 
-from __future__ import annotations
-
 from unittest.mock import patch
 
 import pytest

@@ -1,7 +1,5 @@
 """A service that was moved by hand is not started twice when a node is lost or leaves."""
 
-from __future__ import annotations
-
 import pytest
 from lxml import etree
 

@@ -1,7 +1,5 @@
 """The cluster remembers which health checks have never passed, and a removal clears failures."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.cib.resources.health_checks import PASSED_PREFIX, configured

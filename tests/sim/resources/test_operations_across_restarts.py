@@ -1,7 +1,5 @@
 """Unknown is not stopped, and operations under way keep their orders across views and DCs."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """No operation outlives a node's membership: the next probe would miss what it does later."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.daemon.effects import LeftRing

@@ -1,7 +1,5 @@
 """Options that the daemon reads have the effect that their description promises."""
 
-from __future__ import annotations
-
 import pytest
 from lxml import etree
 

@@ -5,8 +5,6 @@ service from the scheduler, so that only its claim keeps it from being started e
 `holders` lists the nodes with a claim, and `holds` the blocked starts with their advice.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.daemon.controller import controller

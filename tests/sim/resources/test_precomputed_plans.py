@@ -1,7 +1,5 @@
 """The loss of a node is planned by the time that the DC needs the plan."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.cib.changes.planning_updates import UpdateWriter

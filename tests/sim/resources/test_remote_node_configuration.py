@@ -1,7 +1,5 @@
 """Remote and foreign nodes in the configuration: nothing is fenced or stopped for them."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

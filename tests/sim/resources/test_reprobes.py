@@ -1,7 +1,5 @@
 """What was done by hand during maintenance is found before the cluster acts again."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """A scheduler that fails, hangs or is stuck shows on every node, and recovery goes on after it."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import pytest

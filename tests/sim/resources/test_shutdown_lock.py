@@ -1,7 +1,5 @@
 """With shutdown locks, the resources of a cleanly stopped node wait for its return."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.daemon import events

@@ -1,7 +1,5 @@
 """Slow operations hold up no unrelated service, and break no invariant."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.daemon.controller.runs import Runs

@@ -1,7 +1,5 @@
 """A node that leaves gives its services the time that the configuration allows them."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.daemon import events

@@ -1,7 +1,5 @@
 """Only the cluster starts a service: units get guards, and a second stack or guest is killed."""
 
-from __future__ import annotations
-
 import pytest
 from lxml import etree
 

@@ -1,7 +1,5 @@
 """A service whose starts have failed on every node is retried soon."""
 
-from __future__ import annotations
-
 import re
 from itertools import pairwise
 from unittest.mock import patch

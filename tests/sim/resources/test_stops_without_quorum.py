@@ -1,7 +1,5 @@
 """A site gives up its tickets and stops its services without quorum, also on remote nodes."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

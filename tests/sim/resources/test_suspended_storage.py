@@ -1,7 +1,5 @@
 """Services wait while their mirror has suspended writes, and a dead file system is recovered."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.agents.types import Exit

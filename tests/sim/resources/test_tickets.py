@@ -1,7 +1,5 @@
 """Tickets in a running cluster: what needs one follows it, and its state outlives every daemon."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.protocol import GetCib, TicketSet, Tool

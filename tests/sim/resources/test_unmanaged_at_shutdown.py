@@ -1,7 +1,5 @@
 """A leaving node that stops its resources without the DC leaves the unmanaged ones running."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.cib.document import Cib

@@ -1,7 +1,5 @@
 """A node that leaves does not stop what an unmanaged resource needs."""
 
-from __future__ import annotations
-
 import pytest
 from lxml import etree
 

@@ -1,7 +1,5 @@
 """Runs an administrator's commands through the real shell, while faults go on."""
 
-from __future__ import annotations
-
 import contextlib
 import io
 import json

@@ -1,7 +1,5 @@
 """Which pairs of traits can occur in one run, and which of them have not occurred yet."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from functools import cache
 from itertools import combinations
@@ -10,7 +8,7 @@ from typing import Final
 
 from tests.sim.swarm.generator import TRAITS, complete, events_among
 
-Pair = tuple[str, str]
+type Pair = tuple[str, str]
 WANTED_EVENTS_MAX: Final = 6
 WANTED_MAX: Final = 14
 

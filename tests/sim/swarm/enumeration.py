@@ -3,8 +3,6 @@
 A service that runs twice usually needs all three at once, which random seeds rarely draw.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import product
 from typing import Final

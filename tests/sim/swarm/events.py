@@ -1,7 +1,5 @@
 """The faults and commands that a step can be. To add one, add a row."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

@@ -3,8 +3,6 @@
 Features are applied in the order of their rows.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.common.fencing_hardware import LATEST_RESET

@@ -4,8 +4,6 @@ If every run had every fault, the faults would mask each other: a cluster that i
 partitioned never gets far into a migration.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from functools import cache
 from random import Random

@@ -4,8 +4,6 @@ The operator does only what the manual asks for. In particular, failures are cle
 agent was made to fail, because a cleanup would also release a service that is held by mistake.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Final
 

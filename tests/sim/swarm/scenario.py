@@ -1,7 +1,5 @@
 """A scenario as plain data, which stays the same when the generator changes."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import asdict, dataclass, field
 from random import Random

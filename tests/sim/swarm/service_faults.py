@@ -1,7 +1,5 @@
 """Faults that are aimed at a service, its node, its connection or its ticket."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.protocol import TicketSet

@@ -1,7 +1,5 @@
 """Sets up the features that need more than a piece of configuration."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Makes a failing scenario small, by leaving out whatever it also fails without."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 

@@ -1,15 +1,11 @@
 """The three kinds of *trait* that a scenario combines: features, lasting faults and events."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import KW_ONLY, dataclass, field
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from tests.sim.swarm.scenario import FaultValue
-
-if TYPE_CHECKING:
-    from tests.sim.cluster_faults import Scene
+lazy from tests.sim.cluster_faults import Scene
 
 Alternatives = tuple[str, ...]
 

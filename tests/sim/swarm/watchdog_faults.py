@@ -1,7 +1,5 @@
 """Steps that strike a node's watchdog, or its lease."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from tests.sim import cluster_faults

@@ -1,7 +1,5 @@
 """What goes on around each step of a scenario: upgrades, hung workers, administrators, writers."""
 
-from __future__ import annotations
-
 from random import Random
 
 from lxml import etree

@@ -1,7 +1,5 @@
 """Without fencing, services outlive any number of restarts of their daemon."""
 
-from __future__ import annotations
-
 from tests.sim.chaos import EXCLUSIVE, RESOURCES
 from tests.sim.outages import is_complete, started
 

@@ -1,7 +1,5 @@
 """A service with `requires=nothing` fails over without quorum, fencing or a wait."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.sim.cluster import Cluster

@@ -3,8 +3,6 @@
 A member that missed it would not know where the resource runs, and so not wait for that node.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.protocol import Cleanup

@@ -1,7 +1,5 @@
 """After a split, the copy that served the clients keeps running, and its node is not blamed."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.daemon import events

@@ -1,7 +1,5 @@
 """Without fencing, the side that loses quorum stops in time, and the other side waits for that."""
 
-from __future__ import annotations
-
 import pytest
 from lxml import etree
 

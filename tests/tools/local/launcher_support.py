@@ -1,7 +1,5 @@
 """Helpers that `test_launcher.py` shares with other tests."""
 
-from __future__ import annotations
-
 import json
 import socket
 import threading

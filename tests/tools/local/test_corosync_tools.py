@@ -1,7 +1,5 @@
 """The texts of Corosync's tools, as the real ones print them."""
 
-from __future__ import annotations
-
 from pcsx.corosync.facts import ClusterFacts, NodeFact
 from pcsx.tools.local.corosync_cfgtool import links_text, peers_text
 from pcsx.tools.local.corosync_quorumtool import members_text, quorum_text

@@ -1,7 +1,5 @@
 """CIB_file and CIB_shadow: every command works on that configuration, or refuses."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

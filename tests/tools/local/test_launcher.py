@@ -1,7 +1,5 @@
 """The launcher passes on the daemon's answer unchanged, and loads few modules."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """The queries about a machine, which the daemon and the agent `facts` both run."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

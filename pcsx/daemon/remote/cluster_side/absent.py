@@ -12,8 +12,6 @@ A node that was absent when the DC joined or rotated its key refuses the DC. The
 therefore send it the ring's configuration, and a refused member tries its former key next.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Final
 

@@ -6,8 +6,6 @@ deletes everything and keeps waiting to join a cluster. A machine that already h
 cluster is only checked for reachability.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from typing import Final
 
@@ -30,7 +28,7 @@ class Adopted:
     key: bytes
 
 
-AdoptionAnswer = Callable[[Adopted | Failed, Now], list[Effect]]
+type AdoptionAnswer = Callable[[Adopted | Failed, Now], list[Effect]]
 
 
 class Adoption:

@@ -4,8 +4,6 @@ Such a node has no key, because no daemon runs there. Its entry is removed once 
 deleted from the configuration and its container is not in use.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.cib.nodes.remote import ImpliedNode, NodeKind

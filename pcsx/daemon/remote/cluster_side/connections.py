@@ -16,8 +16,6 @@ Without fencing, reporting a node as lost lets its resources start elsewhere. `_
 therefore waits until the node, whose lease is no longer renewed, must have stopped them itself.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import field, replace
 from functools import partial

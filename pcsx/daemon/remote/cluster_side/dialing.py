@@ -3,8 +3,6 @@
 A *call* is one such attempt. A *relay* is another member that forwards the stream (`relay.py`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from typing import Final
 

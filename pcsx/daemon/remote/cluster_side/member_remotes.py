@@ -9,8 +9,6 @@ them, and applies their effects:
 - `absent` polls lost and removed remote nodes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 
 from pcsx.cib.nodes.remote import NodeKind

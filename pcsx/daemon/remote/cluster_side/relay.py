@@ -4,8 +4,6 @@ The relay opens the stream and forwards its encrypted bytes as ordered messages,
 to read them. A relayed stream has a negative number, and is closed when the membership changes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
 from itertools import count

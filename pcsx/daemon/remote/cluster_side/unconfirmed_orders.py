@@ -5,8 +5,6 @@ declined, and the DC plans again from the node's full status. Other messages are
 reply to a later ping confirms them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 
 from pcsx.daemon.remote.wire_format import Claim

@@ -10,8 +10,6 @@ executor here runs the connection's start, so it gets a negative child id, which
 apart from those of the host's own operations.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from itertools import count
 

@@ -16,8 +16,6 @@ A boot ends by a shutdown (`_terminate`), because the cluster has recorded it as
 `remote/wire_format.py` describes the messages.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Mapping
 from dataclasses import replace

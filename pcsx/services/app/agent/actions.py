@@ -4,8 +4,6 @@ The daemon starts, stops and monitors the unit itself, over D-Bus (`daemon/io/un
 actions run where it cannot, and delegate to the script that it uses for any other unit then.
 """
 
-from __future__ import annotations
-
 import os
 import pwd
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The actions of the agent `ocf:pcsx:backup`: those of a job whose command takes a backup."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import sys

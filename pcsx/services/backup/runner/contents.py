@@ -1,7 +1,5 @@
 """Gather what goes into one backup: a revision, and the data at a moment when it fitted that."""
 
-from __future__ import annotations
-
 import base64
 import json
 import os

@@ -1,7 +1,5 @@
 """Run the user's commands `prepare` and `check`, with the application's user and variables."""
 
-from __future__ import annotations
-
 from pcsx.common import app_environment
 from pcsx.errors import Failed
 from pcsx.files.places import find_run_dir

@@ -5,8 +5,6 @@ An application's backups therefore run under one host name on all nodes, and the
 that has lost its power is removed at once.
 """
 
-from __future__ import annotations
-
 import fcntl
 import json
 import os
@@ -176,7 +174,7 @@ class Repository:
             if parsed["format"] > FORMAT:
                 raise Failed("a newer pcsx has taken this backup", "Upgrade pcsx.")
             return decode(SavedDefinition, parsed)
-        except (ValueError, KeyError, TypeError):
+        except ValueError, KeyError, TypeError:
             raise Failed(f"the definition in the backup {backup.short_id} is damaged") from None
 
     def read_file(self, backup: Backup, path: str) -> Iterator[bytes]:

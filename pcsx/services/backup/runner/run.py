@@ -1,7 +1,5 @@
 """One run of a backup job: take the backup, test it if that is due, and remove the expired ones."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import signal

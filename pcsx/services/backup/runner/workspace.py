@@ -1,7 +1,5 @@
 """Remove the files that a run of a backup keeps on its node."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from contextlib import suppress

@@ -5,8 +5,6 @@ engine for the containers with the project's label, so they also find those that
 hand. Stopped containers are kept, with their logs and anonymous volumes.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os
@@ -62,6 +60,7 @@ from pcsx.services.ocf.call import (
 )
 from pcsx.services.ocf.kill import KILL_S, run_killable
 from pcsx.system.unhealthy_ports import publish_unhealthy_ports
+lazy from pcsx.services.compose.agent.masking import mask_secrets
 
 STABLE_S: Final = 5
 """How long the containers must stay up after a new version or a crash."""
@@ -329,8 +328,6 @@ def _report(engine: Engine, failure: ContainerFailure, code: int = FAILED) -> Ac
 
 
 def _mask(text: str, variables: Variables) -> str:
-    from pcsx.services.compose.agent.masking import mask_secrets  # only failures need it
-
     return mask_secrets(text, variables)
 
 

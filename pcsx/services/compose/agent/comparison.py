@@ -4,8 +4,6 @@ Compose's result depends on who calls it, where, and with which variables and op
 existing containers show what it was. No value of a variable leaves this module.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterator, Mapping, Sequence

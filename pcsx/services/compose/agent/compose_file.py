@@ -4,8 +4,6 @@ Docker Compose prints the long form of each setting. podman-compose prints most 
 has written them, so the short forms are read too.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

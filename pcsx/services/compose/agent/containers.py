@@ -1,7 +1,5 @@
 """Decide from the engine's description of a stack's containers whether the stack is working."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from datetime import datetime
 from posixpath import join, normpath

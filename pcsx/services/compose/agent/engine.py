@@ -1,7 +1,5 @@
 """Call Docker or Podman within a time limit."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os
@@ -9,7 +7,7 @@ import subprocess
 import tempfile
 import time
 from collections.abc import Iterable, Mapping, Sequence
-from typing import NamedTuple, NotRequired, TypedDict, TypeVar
+from typing import NamedTuple, NotRequired, TypedDict
 
 from pcsx.services.compose.agent.containers import PROJECT_LABEL, ContainerJson, StackContainer
 from pcsx.services.compose.agent.processes import is_daemon_running, kill_tree, was_stopped_by_hand
@@ -17,8 +15,6 @@ from pcsx.services.compose.config import DOCKER
 from pcsx.services.compose.config_stack import LocalImage
 from pcsx.services.ocf.call import ActionFailed
 from pcsx.text.typed_json import decode
-
-_T = TypeVar("_T")
 
 
 class EngineError(ActionFailed):
@@ -204,7 +200,7 @@ class Engine:
         texts = (entry["Config"] or {}).get("Env") or ()
         return dict(text.partition("=")[::2] for text in texts)
 
-    def _decode(self, kind: type[_T], text: str) -> _T:
+    def _decode[T](self, kind: type[T], text: str) -> T:
         try:
             return decode(kind, json.loads(text))
         except ValueError:  # its message could quote a variable

@@ -4,8 +4,6 @@ Docker creates its chains only when its daemon starts. Without them, it can neit
 nor publish a port, although its running containers may seem fine. Podman adds its rules each time.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import re

@@ -1,7 +1,5 @@
 """Follow the output of a stack's containers on this node, including those created later."""
 
-from __future__ import annotations
-
 import queue
 import subprocess
 import threading
@@ -42,7 +40,7 @@ class StackFollower:
     def stop(self) -> None:
         self._is_stopped = True
 
-    def follow(self) -> Generator[LogLine, None, None]:
+    def follow(self) -> Generator[LogLine]:
         due_s = 0.0
         try:
             while not self._is_stopped:

@@ -1,7 +1,5 @@
 """Pull a stack's images with the engine's own login, and find the digests of its tags."""
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Callable, Collection, Iterable

@@ -4,8 +4,6 @@ Each revision has its own directory, because the nodes check the next while the 
 For the same reason, it has copies of the stack's changed files until those are installed.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

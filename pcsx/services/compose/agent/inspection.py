@@ -1,7 +1,5 @@
 """Describe a stack and read its logs, for recipes, readiness checks and `pcsx logs`."""
 
-from __future__ import annotations
-
 import json
 import os
 import sys

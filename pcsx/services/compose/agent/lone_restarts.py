@@ -7,8 +7,6 @@ proxy listens. So the agent publishes the ports of containers that a restart has
 those that depend on them, and the check then fails.
 """
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Hide the values of a container's secret variables in its output and in error messages."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from pcsx.system.app_secrets import hide_app_secrets

@@ -1,7 +1,5 @@
 """Let a deploy's migration, or a user's command, run Compose on the stack as the cluster does."""
 
-from __future__ import annotations
-
 import json
 import time
 from typing import Final

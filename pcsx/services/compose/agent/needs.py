@@ -1,7 +1,5 @@
 """Find what Compose expects of this node and does not create itself."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Sequence
 

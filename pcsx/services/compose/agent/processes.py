@@ -3,8 +3,6 @@
 Docker's containers survive its daemon after a crash, or with `live-restore`.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re
@@ -105,7 +103,7 @@ def _is_zombie(pid: int) -> bool:
     """Return whether the process has exited. Its first thread alone may do so early."""
     try:
         status = (PROC / str(pid) / "status").read_text(errors="replace")
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return True
     return "\nState:\tZ" in status and "\nThreads:\t1\n" in status
 
@@ -127,7 +125,7 @@ def _read_docker_config(id: str) -> _ContainerFile | None:
     try:
         text = Path(root, "containers", id, "config.v2.json").read_bytes()
         return decode(_ContainerFile, json.loads(text))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
 
 
@@ -135,5 +133,5 @@ def read_daemon_settings() -> DaemonSettings:
     """Return what Docker's configuration file sets, which is nothing if it has none."""
     try:
         return decode(DaemonSettings, json.loads(DAEMON_SETTINGS.read_bytes()))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return {}

@@ -1,7 +1,5 @@
 """Have Docker Compose or podman-compose read a stack's files."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -3,8 +3,6 @@
 Monitors and stops use this instead of the Compose file, which may have been edited or broken since.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from pathlib import Path
@@ -54,7 +52,7 @@ def load_record(project: str) -> StackRecord | None:
     """Return the record of *project*; None if there is none that this release can read."""
     try:
         return decode(StackRecord, json.loads(locate_file(project, "json").read_bytes()))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
 
 

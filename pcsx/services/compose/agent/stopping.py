@@ -1,7 +1,5 @@
 """Stop a stack's containers, and confirm that none is running or will return."""
 
-from __future__ import annotations
-
 import signal
 import time
 from collections.abc import Sequence

@@ -5,8 +5,6 @@ volume, as `down -v` and `volume prune` do, leaves the files alone. A `compose u
 same data on the active node, and fails on a standby. An anonymous volume gets a name first.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Iterator, Sequence

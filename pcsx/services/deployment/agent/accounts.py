@@ -1,7 +1,5 @@
 """Create an application's user on a node that lacks it, with the IDs that it has on the others."""
 
-from __future__ import annotations
-
 import grp
 import pwd
 from contextlib import suppress

@@ -3,13 +3,10 @@
 Clients wait during a stop and a start, so each action imports only what it needs.
 """
 
-from __future__ import annotations
-
 import os
 import site
 from collections.abc import Callable
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from pcsx.services.deployment.agent.markers import Markers
 from pcsx.services.ocf.call import (
@@ -22,9 +19,18 @@ from pcsx.services.ocf.call import (
     print_exit_reason,
     run_action,
 )
-
-if TYPE_CHECKING:
-    from pcsx.services.deployment.agent.installation import Installation
+lazy from pcsx.errors import PcsxError
+lazy from pcsx.files.places import StorePlaces
+lazy from pcsx.files.store import FileStore
+lazy from pcsx.services.compose.agent.migration import stop_migration
+lazy from pcsx.services.deployment.agent.data import guard_copy, swap_if_due
+lazy from pcsx.services.deployment.agent.gate import ClientGate
+lazy from pcsx.services.deployment.agent.hooks import run_reload, stop_hook
+lazy from pcsx.services.deployment.agent.installation import Installation
+lazy from pcsx.services.deployment.agent.migration import migrate_once
+lazy from pcsx.services.deployment.config import PARAMETERS, Deployment, parse_stack
+lazy from pcsx.services.ocf.tools import call_tool
+lazy from pcsx.services.volume.settings import DATA_SETS, gate_file, mount_root
 
 
 def _find_markers() -> Markers:
@@ -35,12 +41,6 @@ def _with_installation(work: Callable[[Installation], None]) -> int:
     site.main()  # the store needs `cryptography`
     run_dir = os.environ.get("PCSX_RUN_DIR", "/run/pcsx")
     os.environ.setdefault("PCSX_SOCKET", f"{run_dir}/pcsx.sock")
-
-    from pcsx.errors import PcsxError
-    from pcsx.files.places import StorePlaces
-    from pcsx.files.store import FileStore
-    from pcsx.services.deployment.agent.installation import Installation
-    from pcsx.services.deployment.config import PARAMETERS, Deployment
 
     try:
         deployment = Deployment.parse({name: get_parameter(name) for name in PARAMETERS})
@@ -63,36 +63,26 @@ def _with_installation(work: Callable[[Installation], None]) -> int:
 def _start() -> int:
     def start(installation: Installation) -> None:
         if _has_data_sets():
-            from pcsx.services.deployment.agent.data import swap_if_due
-
             swap_if_due(installation.deployment)
 
         installation.activate()
         if installation.deployment.migrate:
-            from pcsx.services.deployment.agent.migration import migrate_once
-
             migrate_once(installation.deployment)
             _stop_containers()
 
         if _has_data_sets():
-            from pcsx.services.deployment.agent.data import guard_copy
-
             guard_copy(installation.deployment)
 
     return _with_installation(start)
 
 
 def _has_data_sets() -> bool:
-    from pcsx.services.volume.settings import DATA_SETS, mount_root
-
     volume = get_parameter("volume")
     return bool(volume) and os.path.isdir(mount_root(volume) + DATA_SETS)
 
 
 def _reload() -> int:
     def reload(installation: Installation) -> None:
-        from pcsx.services.deployment.agent.hooks import run_reload
-
         if installation.activate() and installation.deployment.reload:
             run_reload(installation.deployment)
 
@@ -116,8 +106,6 @@ def _stop() -> int:
 
     # A start that has timed out leaves its migration running, which must not go on beside another.
     if markers.hook.exists():
-        from pcsx.services.deployment.agent.hooks import stop_hook
-
         stop_hook(markers.app, is_kill=os.environ.get("PCSX_KILL") == "1")
 
     _stop_containers()
@@ -136,9 +124,6 @@ def _stop_containers() -> None:
     if not (get_parameter("stack") and get_parameter("migrate_command")):
         return
 
-    from pcsx.services.compose.agent.migration import stop_migration
-    from pcsx.services.deployment.config import parse_stack
-
     try:
         stack = parse_stack(get_parameter("stack"))
     except ValueError:
@@ -149,12 +134,8 @@ def _stop_containers() -> None:
 
 def _open_gate() -> None:
     """The program has stopped, and the next revision may have no deployment that would do this."""
-    from pcsx.services.volume.settings import gate_file
-
     if not os.path.exists(gate_file(get_parameter("volume"))):
         return
-
-    from pcsx.services.deployment.agent.gate import ClientGate
 
     try:
         ClientGate(get_parameter("volume")).open()
@@ -164,8 +145,6 @@ def _open_gate() -> None:
 
 def _restore_files_if_deleted() -> None:
     """After a rollback to a revision without files, the program needs its former ones at once."""
-    from pcsx.services.ocf.tools import call_tool
-
     path = f"//primitive[@id='{os.environ.get('OCF_RESOURCE_INSTANCE', '')}']"
     try:
         if not call_tool("cibadmin", "--query", f"--xpath={path}"):

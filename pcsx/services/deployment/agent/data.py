@@ -1,7 +1,5 @@
 """Give a revision the data that belongs to it, between the program's stop and its start."""
 
-from __future__ import annotations
-
 import glob
 import os
 import sys

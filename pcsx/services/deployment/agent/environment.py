@@ -1,7 +1,5 @@
 """Write an application's variables and secrets where systemd reads them, which is in memory."""
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 from pathlib import Path

@@ -5,8 +5,6 @@ policies do that, because a firewall's reload leaves them alone. They do not app
 nftables holds back a reverse proxy on this node.
 """
 
-from __future__ import annotations
-
 import fcntl
 import ipaddress
 import json

@@ -1,7 +1,5 @@
 """Run an application's `migrate` and `reload` commands, each in a transient systemd unit."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.agents.command_unit import hook_unit_name
@@ -13,6 +11,7 @@ from pcsx.services.ocf.call import ActionFailed
 from pcsx.system.app_secrets import hide_app_secrets
 from pcsx.system.programs import run_program
 from pcsx.system.transient_units import build_systemd_run
+lazy from pcsx.services.compose.agent.migration import list_unit_settings
 
 _REASON_MAX: Final = 200
 
@@ -22,8 +21,6 @@ def _list_settings(deployment: Deployment) -> list[str]:
     meta = app_environment.format_meta(deployment.app, deployment.secrets, deployment.sandbox)
     settings = [f"WorkingDirectory={deployment.directory or '/'}"]
     if deployment.stack:
-        from pcsx.services.compose.agent.migration import list_unit_settings
-
         settings += list_unit_settings(deployment.stack)
     if deployment.env_file:
         settings.append(f"EnvironmentFile={deployment.env_file}")

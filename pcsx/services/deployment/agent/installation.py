@@ -4,8 +4,6 @@
 *Activating* it puts its files, variables and secrets in place. Both can be repeated.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
@@ -19,6 +17,9 @@ from pcsx.services.deployment.agent.environment import read_variables, write_env
 from pcsx.services.deployment.agent.installed_files import InstalledFiles
 from pcsx.services.deployment.agent.markers import Markers
 from pcsx.services.deployment.config import Deployment
+lazy from pcsx.files.peers import FilePeers
+lazy from pcsx.files.transfer import fetch
+lazy from pcsx.services.compose.agent.images import Images
 
 
 class Installation:
@@ -55,15 +56,11 @@ class Installation:
         if (stack := self.deployment.stack) is None:
             return True
 
-        from pcsx.services.compose.agent.images import Images
-
         return not Images(stack.engine).list_missing(stack.pins.values())
 
     def _pull_images(self) -> None:
         """A command has them pulled separately, once it has read the stack's new files."""
         if stack := self.deployment.stack:
-            from pcsx.services.compose.agent.images import Images
-
             Images(stack.engine).pull_missing(stack.pins.values())
 
     def _list_missing(self) -> list[str]:
@@ -86,10 +83,6 @@ class Installation:
 
     def _fetch_and_unpack(self) -> None:
         if missing := self._list_missing():
-            # Only then, because a usual start must not wait for these imports.
-            from pcsx.files.peers import FilePeers
-            from pcsx.files.transfer import fetch
-
             for digest in missing:
                 fetch(self._store, FilePeers(), digest, self._progress)
 

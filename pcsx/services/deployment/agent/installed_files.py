@@ -4,8 +4,6 @@ A file is written only when the deployed version changes. So an edit by hand sta
 follows the service like any other. Whatever is replaced is kept, unless a revision has it.
 """
 
-from __future__ import annotations
-
 import grp
 import json
 import os

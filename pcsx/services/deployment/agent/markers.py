@@ -1,7 +1,5 @@
 """The files in the run directory that say what an application's deployment is doing here."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

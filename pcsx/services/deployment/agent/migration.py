@@ -1,7 +1,5 @@
 """Run a revision's migration at most once in the whole cluster."""
 
-from __future__ import annotations
-
 import os
 import time
 from concurrent.futures import ThreadPoolExecutor, wait
@@ -20,6 +18,9 @@ from pcsx.services.deployment.config import (
 from pcsx.services.ocf.call import ActionFailed
 from pcsx.services.ocf.records import StoredRecord
 from pcsx.services.ocf.tools import call_tool
+lazy from pcsx.services.compose.agent.migration import prepare_migration
+lazy from pcsx.services.deployment.agent.data import copy_before_migration
+lazy from pcsx.services.deployment.agent.hooks import run_migration, stop_hook
 
 _ELECTION_S: Final = 120
 _RETRY_S: Final = 0.2
@@ -60,8 +61,6 @@ def _run_until_recorded(
     deployment: Deployment, stored: StoredRecord, failed: MigrationRecord
 ) -> None:
     """Run the migration, and end it if a rollback records it as *failed*."""
-    from pcsx.services.deployment.agent.hooks import run_migration, stop_hook
-
     is_ended = False
     with ThreadPoolExecutor(1) as executor:
         running = executor.submit(run_migration, deployment)
@@ -92,8 +91,6 @@ def _is_configured(deployment: Deployment) -> bool:
 
 def _copy_data(deployment: Deployment) -> None:
     if deployment.volume:
-        from pcsx.services.deployment.agent.data import copy_before_migration
-
         copy_before_migration(deployment)
 
 
@@ -112,8 +109,6 @@ def _commit(stored: StoredRecord, old: str, new: MigrationRecord) -> bool:
 
 def _prepare_stack(deployment: Deployment) -> None:
     if deployment.stack:
-        from pcsx.services.compose.agent.migration import prepare_migration
-
         prepare_migration(deployment.stack)
 
 

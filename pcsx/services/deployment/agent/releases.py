@@ -4,8 +4,6 @@ A *stamp* beside the directory says that it is complete, and lists its entries. 
 the stamp's time, so a file with another time has been written since.
 """
 
-from __future__ import annotations
-
 import filecmp
 import os
 import shutil
@@ -22,6 +20,7 @@ from pcsx.services.deployment import config
 from pcsx.services.deployment.agent.accounts import find_group
 from pcsx.services.deployment.config import Deployment
 from pcsx.system.files import sync, sync_file_system
+lazy from pcsx.files.unpacking import unpack
 
 CURRENT: Final = "current"
 """The link to the release in use, for units, web servers and administrators."""
@@ -77,7 +76,7 @@ def _is_damaged(deployment: Deployment, *, is_standby: bool) -> bool:
     for name in os.fsdecode(stamp.read_bytes()).split("\0"):
         try:
             status = os.lstat(f"{directory}/{name}")
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             return True
 
         is_changed = status.st_mtime != unpacked.st_mtime
@@ -96,8 +95,6 @@ def _is_replaceable(deployment: Deployment, status: os.stat_result) -> bool:
 
 
 def _unpack(store: FileStore, deployment: Deployment, *, is_standby: bool) -> None:
-    from pcsx.files.unpacking import unpack  # a usual start must not wait for tarfile
-
     store.verify(deployment.release)
     directory = Path(deployment.release_directory)
     staging = directory.with_name(f".{directory.name}.partial")

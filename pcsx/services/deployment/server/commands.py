@@ -1,7 +1,5 @@
 """Runs the command of `pcsx app exec` on this node, and relays its input and output."""
 
-from __future__ import annotations
-
 import os
 import pty
 import re

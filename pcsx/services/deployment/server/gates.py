@@ -1,7 +1,5 @@
 """Lets clients reach a migrated application on this node, once its revision will stay."""
 
-from __future__ import annotations
-
 import glob
 from datetime import UTC, datetime
 from typing import Final

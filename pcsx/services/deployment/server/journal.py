@@ -1,7 +1,5 @@
 """Sends a service's new journal entries to `pcsx logs --follow`."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import threading

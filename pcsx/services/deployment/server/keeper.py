@@ -1,7 +1,5 @@
 """Keeps this node ready to run each application: fetches what it lacks, and deletes the rest."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import time

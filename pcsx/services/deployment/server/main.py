@@ -1,7 +1,5 @@
 """The requests and the background work that the file service gets from this package."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Serves the requests about a Compose stack: for its images, and for its containers' output."""
 
-from __future__ import annotations
-
 import threading
 import time
 from contextlib import closing, suppress

@@ -3,8 +3,6 @@
 The node that holds a cluster lock does this, so another continues if that node is lost.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """The actions of the agent that encrypts a DRBD resource."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re

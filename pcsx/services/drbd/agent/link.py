@@ -1,7 +1,5 @@
 """Find a DRBD resource's connection in its configuration, and decide how far to protect it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from enum import IntEnum

@@ -1,7 +1,5 @@
 """The actions of the agent for Galera's TLS."""
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import os

@@ -7,8 +7,6 @@ An idle cluster must leave nine tenths of the project's 3,600 requests an hour t
     each node: its power state 6, its token 7, lists 3  16, so 160 for ten nodes
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import time

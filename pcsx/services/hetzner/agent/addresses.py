@@ -1,7 +1,5 @@
 """The two kinds of address that Hetzner Cloud can move: floating IPs, and private alias IPs."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Mapping
 from contextlib import suppress

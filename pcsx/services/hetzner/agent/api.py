@@ -5,8 +5,6 @@ redirect. Only requests that change nothing are repeated here. Before a change i
 caller must read the state again.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import re
@@ -14,14 +12,12 @@ import ssl
 import time
 from http.client import HTTPConnection, HTTPException, HTTPSConnection
 from ipaddress import ip_address
-from typing import Final, NotRequired, TypedDict, TypeVar
+from typing import Final, NotRequired, TypedDict
 from urllib.parse import SplitResult, unquote, urlsplit
 from urllib.request import getproxies, proxy_bypass
 
 from pcsx.services.hetzner.config import TOKEN_COMMAND
 from pcsx.text.typed_json import decode
-
-_T = TypeVar("_T")
 
 RESPONSE_TIMEOUT_S: Final = 10.0
 RETRY_S: Final = 1.0
@@ -94,7 +90,7 @@ class HetznerApi:
     def close(self) -> None:
         self._connection.close()
 
-    def get(self, path: str, kind: type[_T]) -> _T:
+    def get[T](self, path: str, kind: type[T]) -> T:
         """Return the response to a query as a *kind*."""
         deadline = time.monotonic() + self._patience_s
         while True:
@@ -105,7 +101,7 @@ class HetznerApi:
                     raise
             time.sleep(RETRY_S)
 
-    def send(self, method: str, path: str, body: object, kind: type[_T]) -> _T:
+    def send[T](self, method: str, path: str, body: object, kind: type[T]) -> T:
         """Send one request, and return its response as a *kind*."""
         status, data = self._exchange(method, path, body)
         try:
@@ -113,7 +109,7 @@ class HetznerApi:
             if 200 <= status < 300:
                 return decode(kind, reply)
             error = decode(_ErrorReply, reply)["error"]
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             # This may be a proxy's page, whose status says nothing about the token or the server.
             text = f"the Hetzner Cloud API sent an unexpected response (status {status})"
             raise NoApiAnswer(text) from None

@@ -1,19 +1,14 @@
 """Answers of the API that all addresses on a node share, so that their number costs no requests."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os
 import time
 from collections.abc import Callable
 from contextlib import suppress
-from typing import TypeVar
 
 from pcsx.services.ocf import files
 from pcsx.text.typed_json import decode
-
-_T = TypeVar("_T")
 
 
 class AnswerCache:
@@ -23,7 +18,7 @@ class AnswerCache:
         self._directory = f"{os.environ.get('PCSX_RUN_DIR') or '/run/pcsx'}/agents"
         self._owner = hashlib.sha256(owner.encode(errors="replace")).hexdigest()
 
-    def get(self, name: str, kind: type[_T], fetch: Callable[[], _T], max_age_s: float) -> _T:
+    def get[T](self, name: str, kind: type[T], fetch: Callable[[], T], max_age_s: float) -> T:
         """Return the answer *name*. Call *fetch* unless there is a recent one."""
         path = f"{self._directory}/hetzner-{name}.json"
         with suppress(OSError, ValueError):

@@ -1,7 +1,5 @@
 """What the address agent needs from the cluster: the fence device's settings, and a lock."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import subprocess

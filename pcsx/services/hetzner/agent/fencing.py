@@ -4,8 +4,6 @@ Only the status `off` counts as off. A server that the API does not know may bel
 project, and one that is `unknown`, `stopping` or `migrating` may still be running.
 """
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Iterator, Mapping

@@ -5,8 +5,6 @@ range. So this machine is recognised by a public address or a MAC address, and t
 of other nodes count only in its networks. The metadata service is never asked.
 """
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Collection, Iterable
 from contextlib import suppress

@@ -1,11 +1,9 @@
 """The servers, addresses and actions of the Hetzner Cloud project that a token belongs to."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import Final, NotRequired, TypedDict, TypeVar
+from typing import Final, NotRequired, TypedDict
 
 from pcsx.services.hetzner.agent.api import (
     NOT_FOUND,
@@ -119,9 +117,6 @@ class _ActionReply(TypedDict):
     action: CloudAction
 
 
-_PageT = TypeVar("_PageT", bound=_Page)
-
-
 class CloudActionFailed(TransientError):
     """The API accepted an action, which then ended with an error."""
 
@@ -201,7 +196,7 @@ class HetznerProject:
             reason = self._api.describe(action["error"] or {"code": action["status"]})
             raise CloudActionFailed(f"{action['command']} failed at Hetzner Cloud with {reason}")
 
-    def _read_pages(self, query: str, kind: type[_PageT]) -> Iterator[_PageT]:
+    def _read_pages[PageT: _Page](self, query: str, kind: type[PageT]) -> Iterator[PageT]:
         number = 1
         for _ in range(_PAGES_MAX):
             page = self._api.get(f"{query}&per_page={_PAGE_SIZE}&page={number}", kind)

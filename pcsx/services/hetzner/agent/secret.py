@@ -1,17 +1,14 @@
 """Reads the token of the fence device, which a user may keep out of the configuration."""
 
-from __future__ import annotations
-
 from pcsx.services.hetzner.agent.api import HetznerError
 from pcsx.services.hetzner.config import TOKEN
+lazy from pcsx.agents.invoke import SECRET, SECRETS_DIR
 
 
 def resolve_token(device: str, value: str) -> str:
     """Return the token that *value*, the parameter of the fence *device*, stands for."""
     if ":" not in value:  # the import below takes longer than a request
         return value
-
-    from pcsx.agents.invoke import SECRET, SECRETS_DIR
 
     if value != SECRET:
         return value

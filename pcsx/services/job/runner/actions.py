@@ -1,7 +1,5 @@
 """The actions of the agent `ocf:pcsx:job`. It is *started* on the node whose timer is active."""
 
-from __future__ import annotations
-
 import os
 import time
 from contextlib import suppress

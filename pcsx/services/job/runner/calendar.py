@@ -4,8 +4,6 @@ Unaided, systemd omits a run in the hour that is skipped in spring. In the hour 
 in autumn, it pauses an hourly job, and a timer that is started then runs a daily job a second time.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterator, Sequence
@@ -82,7 +80,7 @@ def _find_zone(calendar: str) -> ZoneInfo | None:
     """Return the time zone of *calendar*; None for a fixed offset that only systemd knows."""
     try:
         return ZoneInfo(split_timezone(calendar)[1])
-    except (ZoneInfoNotFoundError, ValueError):
+    except ZoneInfoNotFoundError, ValueError:
         return None
 
 

@@ -1,7 +1,5 @@
 """What the agent has set up for a job on this node, which each run reads from a file in /run."""
 
-from __future__ import annotations
-
 import json
 import time
 from pathlib import Path
@@ -39,7 +37,7 @@ def read_plan(resource: str) -> JobPlan | None:
     """Return the plan of *resource*; None if the cluster has not started it on this node."""
     try:
         return JobPlan(**json.loads(_path(resource, "json").read_text()))
-    except (FileNotFoundError, ValueError, TypeError):
+    except FileNotFoundError, ValueError, TypeError:
         return None
 
 

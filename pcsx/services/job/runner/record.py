@@ -1,7 +1,5 @@
 """Change a job's record through the local daemon, and retry while the cluster is unavailable."""
 
-from __future__ import annotations
-
 import time
 from typing import Final
 

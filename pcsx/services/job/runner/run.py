@@ -3,8 +3,6 @@
 What it prints goes to the journal, where `pcsx logs` shows it between the job's own output.
 """
 
-from __future__ import annotations
-
 import math
 import os
 import time

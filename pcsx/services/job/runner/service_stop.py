@@ -4,8 +4,6 @@ The stop is a temporary change. Once the runner no longer renews its lease, for 
 cluster starts the service again.
 """
 
-from __future__ import annotations
-
 import time
 from threading import Event
 from typing import Final

@@ -1,7 +1,5 @@
 """Read and control systemd units through systemctl."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Derive a job's plan and its systemd units from the parameters, and install or remove them."""
 
-from __future__ import annotations
-
 import os
 import sys
 import time

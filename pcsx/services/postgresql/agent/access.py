@@ -4,8 +4,6 @@ The agent has no application's password, so it reads the server's catalogs and p
 cannot be decided, such as a rule for a group, counts as admitting the client.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator, Mapping, Sequence

@@ -5,8 +5,6 @@ Every server starts as a standby, and only `promote` makes it the primary. A *re
 that identifies the database and its current primary (see `rules.py`).
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os
@@ -98,7 +96,7 @@ class Agent:
         check_policy()
         try:
             record = self.cluster.record()
-        except (ActionFailed, OSError):  # there is no cluster, as when a file is verified
+        except ActionFailed, OSError:  # there is no cluster, as when a file is verified
             return OK
         server = self.server
         if server.has_data() and (
@@ -306,7 +304,7 @@ class Agent:
         try:
             with deferred_recovery_end(self.server):
                 self.cluster.report(*self.primary.promote())
-        except (ActionFailed, OSError):
+        except ActionFailed, OSError:
             self.replica.note_failed_promotion()
             raise
 

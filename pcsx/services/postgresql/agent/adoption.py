@@ -1,7 +1,5 @@
 """Read-only checks of an existing database before the cluster adopts it."""
 
-from __future__ import annotations
-
 import contextlib
 import glob
 import os

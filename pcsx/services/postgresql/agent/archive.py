@@ -10,8 +10,6 @@ A file leaves the queue only if it is known to be archived: the command has succ
 or on another node, or `restore_command` returns the same content.
 """
 
-from __future__ import annotations
-
 import contextlib
 import filecmp
 import glob

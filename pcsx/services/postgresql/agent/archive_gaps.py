@@ -5,8 +5,6 @@ records that range as a gap. The gap is closed when each of its segments is cove
 node has noted in its data directory. These notes are true wherever a base backup copies them.
 """
 
-from __future__ import annotations
-
 import contextlib
 import glob
 import os

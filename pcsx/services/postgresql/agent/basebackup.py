@@ -4,8 +4,6 @@ Each directory is first copied to a staging location and swapped in at the end. 
 is never mistaken for a database, and the old data stays intact.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re

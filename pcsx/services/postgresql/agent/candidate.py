@@ -4,8 +4,6 @@ It queries the WAL position of every server (a *survey*), and `election.py` deci
 *record* is the cluster property that lists the last primary and its synchronous standbys.
 """
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Mapping

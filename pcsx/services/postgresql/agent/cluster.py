@@ -5,8 +5,6 @@ its synchronous standbys), node addresses, administrators' requests, the promoti
 health message shown in the status.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re
@@ -45,7 +43,7 @@ FORCE: Final = "force"
 """The request to promote a node even though commits may be lost."""
 REBUILD: Final = "force-rebuild"
 """The request to rebuild a node. Its value is `rewind` or `copy`, followed by the timeline."""
-Requests = dict[tuple[str, str], str]
+type Requests = dict[tuple[str, str], str]
 """The values of administrators' requests, by node and request. Each is a node attribute."""
 
 

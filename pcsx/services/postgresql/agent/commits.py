@@ -9,8 +9,6 @@ The state is kept in `/run`, and the disks are tested by a background process, s
 hangs does not hang the monitor.
 """
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import os

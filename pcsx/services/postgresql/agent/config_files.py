@@ -1,7 +1,5 @@
 """Read and replace the administrator's configuration files, preserving every byte."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from typing import Final, NamedTuple

@@ -9,8 +9,6 @@ The *given* settings and rules are the resource's parameters `settings` and `hba
 the agent received them. They may be newer than the accepted ones.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Collection, Mapping
 from typing import Final
@@ -50,7 +48,7 @@ _HEADER: Final = "# Written by pcsx. Use `pcsx postgresql set`, or edit your own
 _SLOT_SYNC: Final = {"sync_replication_slots": "on", "hot_standby_feedback": "on"}
 """The defaults with `wal_level = logical`, from PostgreSQL 17 on."""
 
-Sources = dict[str, list[ConfigLine]]
+type Sources = dict[str, list[ConfigLine]]
 
 
 class ServerConfiguration:

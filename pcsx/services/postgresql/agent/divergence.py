@@ -4,8 +4,6 @@ The cluster stores a list of recent promotions. The *basis* of each says why it 
 whether the WAL that it left behind can contain acknowledged commits. These are pure functions.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple

@@ -6,8 +6,6 @@ property that lists the last primary, its timeline and its synchronous standbys.
 *outdated* if a server knows of a later promotion by the cluster, because it was turned back.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Final, NamedTuple

@@ -6,8 +6,6 @@ somebody restores older data. Other nodes read some of them from a state file in
 through the server.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 from typing import Final

@@ -1,7 +1,5 @@
 """Ask a database that is to be adopted what would change, and what would go wrong."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterator, Mapping

@@ -4,8 +4,6 @@ The node in the parameter `first` does that if the cluster has no *record* of a 
 other nodes then clone it.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -5,8 +5,6 @@ the agent maintains a marked block in the administrator's file, and leaves the r
 functions are pure, and the `pcsx postgresql` commands use them too.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """The health checks that the primary and the replicas have in common."""
 
-from __future__ import annotations
-
 import contextlib
 import glob
 import os
@@ -20,7 +18,7 @@ from .peers import PeerServers
 from .rules import slot_of
 from .server import LOCKED, LOCKED_REASON, LocalServer
 
-Report = tuple[int | None, AgentHealth]
+type Report = tuple[int | None, AgentHealth]
 """A promotion score, or None if the server must not be promoted, and the server's health."""
 EXCLUDED: Final = AgentHealth("excluded from failover").having(Condition.NO_FAILOVER)
 

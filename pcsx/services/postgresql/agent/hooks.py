@@ -4,8 +4,6 @@ PostgreSQL runs both while it promotes. It waits for them without a limit, and e
 found or is killed.
 """
 
-from __future__ import annotations
-
 import contextlib
 import re
 import subprocess

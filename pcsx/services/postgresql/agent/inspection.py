@@ -4,8 +4,6 @@ The resulting warnings are appended to the health message in the status. They ne
 monitor.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

@@ -4,8 +4,6 @@ The primary takes its WAL position with it when it fails. So while a replica lag
 storing its position in the cluster, and a replica that is too far behind that must be forced.
 """
 
-from __future__ import annotations
-
 import os
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Finds the private network of a machine whose own address is a /32, as at some providers."""
 
-from __future__ import annotations
-
 import socket
 import sys
 from collections.abc import Callable

@@ -4,8 +4,6 @@ Both tools bring the primary's configuration and certificates. They also take th
 links for what these point to, so `pg_rewind` fails if the same name is a link on this node.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re

@@ -1,7 +1,5 @@
 """The agent's parameters, and the switch to the database's account."""
 
-from __future__ import annotations
-
 import glob
 import os
 import pwd

@@ -1,7 +1,5 @@
 """Query the PostgreSQL servers on all nodes, connecting as the replication role."""
 
-from __future__ import annotations
-
 import contextlib
 import subprocess
 import time

@@ -1,7 +1,5 @@
 """The parameters that control which nodes can be synchronous standbys, or be promoted."""
 
-from __future__ import annotations
-
 import re
 from typing import Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """Validate a configuration with the `postgres` binary, in a scratch directory without data."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re

@@ -5,8 +5,6 @@ standbys (see `rules.py`). A promotion commits a new record before the server ac
 each monitor checks the server against it.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 from collections.abc import Iterable, Iterator

@@ -5,8 +5,6 @@ the diverged WAL first, and is not done at all if that WAL may hold the only cop
 commits (the verdict `KEEP`, see `divergence.py`).
 """
 
-from __future__ import annotations
-
 import contextlib
 import glob
 import os

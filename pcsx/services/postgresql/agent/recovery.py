@@ -4,8 +4,6 @@ SQL cannot tell, and the log may be anywhere and in any format. So this relies o
 the server's own files, and on what the server does.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 from typing import Final

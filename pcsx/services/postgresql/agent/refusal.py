@@ -5,8 +5,6 @@ address that it no longer has. A client then repeats its SYN only after a second
 than the whole switchover.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

@@ -1,7 +1,5 @@
 """Make the server an ordinary one again: after a failed adoption, or when it leaves the cluster."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

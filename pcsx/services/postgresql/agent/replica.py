@@ -5,8 +5,6 @@ standbys (see `rules.py`). A server is *unordered* if it has run as a primary wi
 by the cluster. A score of None means that the replica must not be promoted.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import time

@@ -1,7 +1,5 @@
 """Restart the server in its current role, so that the cluster sees no failure and moves nothing."""
 
-from __future__ import annotations
-
 import contextlib
 from typing import Final
 

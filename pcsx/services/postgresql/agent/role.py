@@ -1,7 +1,5 @@
 """Create and repair the database role with which the servers connect to each other."""
 
-from __future__ import annotations
-
 import binascii
 import os
 import re

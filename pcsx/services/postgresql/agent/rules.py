@@ -8,8 +8,6 @@ replicas, can get every acknowledged commit. `election.py` decides about promoti
 and `divergence.py` about rewinds.
 """
 
-from __future__ import annotations
-
 import re
 import zlib
 from collections.abc import Collection, Iterable, Mapping

@@ -4,8 +4,6 @@ The agent keeps its state in marker files (see `mark`) in a directory next to th
 The server is *open* when it accepts connections.
 """
 
-from __future__ import annotations
-
 import contextlib
 import glob
 import os

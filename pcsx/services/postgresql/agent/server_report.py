@@ -5,8 +5,6 @@ It is stored in the private node attribute `RESOURCE-settings`, and contains par
 checksums, but no values.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import zlib
@@ -66,7 +64,7 @@ def decode_reports(output: str) -> dict[str, ServerReport]:
                 str(fields["fallback_error"]),
                 int(fields.get("version", 0)),
             )
-        except (ValueError, KeyError, TypeError):
+        except ValueError, KeyError, TypeError:
             continue
     return reports
 

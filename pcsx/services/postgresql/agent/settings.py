@@ -4,8 +4,6 @@ The resource's parameter `settings` holds those for all nodes, as shell-quoted `
 The functions are pure, and the `pcsx postgresql` commands use them too.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Collection, Mapping
@@ -162,7 +160,7 @@ def limit_in(settings: Mapping[str, str], name: str) -> int:
         if re.fullmatch("0[0-7]+", value):
             return int(value, 8)
         return int(value, 16) if value.lower().startswith("0x") else round(float(value))
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return _DEFAULT_LIMITS[name]
 
 

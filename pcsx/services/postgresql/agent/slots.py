@@ -4,8 +4,6 @@ PostgreSQL 17 synchronizes logical slots that have `failover` set. It never sync
 slots, so on every version each replica creates and advances its own copy of those.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Mapping
@@ -58,7 +56,7 @@ class ReplicationSlot(NamedTuple):
     is_synced: bool
 
 
-Slots = Mapping[str, ReplicationSlot]
+type Slots = Mapping[str, ReplicationSlot]
 
 
 def unsynchronized_slots(primary: Slots) -> list[str]:
@@ -231,7 +229,7 @@ class UserSlots:
             return []
         try:
             source = _slots_of(json.loads(published[record.primary]))
-        except (ValueError, TypeError):
+        except ValueError, TypeError:
             return []
         return self._follow(source, local)
 

@@ -4,8 +4,6 @@ They raise a standby's limits to those of its primary, or restore the previous v
 start.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import time

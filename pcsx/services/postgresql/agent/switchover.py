@@ -4,8 +4,6 @@ PostgreSQL's own shutdown waits until every replication client has confirmed all
 has finished, and each refused connection has closed.
 """
 
-from __future__ import annotations
-
 import contextlib
 import math
 import signal

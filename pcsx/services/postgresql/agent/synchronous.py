@@ -6,8 +6,6 @@ commits, and the record is narrowed only after it is proven that the remaining o
 them.
 """
 
-from __future__ import annotations
-
 import fcntl
 import subprocess
 from collections.abc import Iterable

@@ -4,8 +4,6 @@
 lock out every client or end every standby.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Final

@@ -6,8 +6,6 @@ hard-linked before that start. If the server is promoted without having replayed
 anybody can use them. In every other case they stay empty, as after a failover.
 """
 
-from __future__ import annotations
-
 import glob
 import os
 import shlex

@@ -1,7 +1,5 @@
 """Positions in the WAL, timeline histories and segment names, as pure functions."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """Run the administrator's `archive_command` and `restore_command` as PostgreSQL does."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re

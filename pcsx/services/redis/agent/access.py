@@ -1,7 +1,5 @@
 """Find out whether a server that answers the agent on loopback would turn remote clients away."""
 
-from __future__ import annotations
-
 import contextlib
 import re
 

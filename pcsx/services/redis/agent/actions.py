@@ -1,7 +1,5 @@
 """The OCF actions of the Redis agent."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os
@@ -596,7 +594,7 @@ class RedisAgent:
                 self._feed_replicas()
             self.client.call("REPLICAOF", *NOBODY)
             self._observe()
-        except (NoAnswer, Rejected):
+        except NoAnswer, Rejected:
             self.timeout_s /= 2
             self.stop()  # a shutdown needs no login, and also waits for the replicas
             return ocf.OK if _is_listed("stop", self.node) else self.start()

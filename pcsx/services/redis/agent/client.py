@@ -1,7 +1,5 @@
 """Query the local Redis server. The password goes only to its socket, never to a command line."""
 
-from __future__ import annotations
-
 import contextlib
 import glob
 import os
@@ -12,7 +10,7 @@ from typing import BinaryIO
 from pcsx.services.ocf.call import ActionFailed
 from pcsx.services.redis.config import Settings, parse_settings, renamed_commands, value_of
 
-Info = dict[str, str]
+type Info = dict[str, str]
 """The fields of the command INFO."""
 
 

@@ -1,7 +1,5 @@
 """What the agent stores in the cluster: the record, its copy, its score and its health."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

@@ -1,7 +1,5 @@
 """Decide whether a replica may be promoted. These are pure functions."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final, Literal, NamedTuple
 

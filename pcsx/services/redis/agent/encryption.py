@@ -5,8 +5,6 @@ primary's certificate, and then logs in with its password. A server whose file h
 keeps the administrator's port, certificates and CA instead.
 """
 
-from __future__ import annotations
-
 import contextlib
 from typing import Final
 
@@ -95,7 +93,7 @@ class ReplicationTls:
                 write(self._trusted_file, offer.certificate)
                 self._set("tls-ca-cert-file", self._trusted_file)  # this reloads it
             self._choose_transport(uses_tls=True)
-        except (Rejected, OSError):
+        except Rejected, OSError:
             return ""
         return offer.port
 

@@ -4,8 +4,6 @@ A *scratch server* runs for a moment with the configuration file, but without da
 shows what the next start would yield, whatever the release's defaults and ACL rules are.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re

@@ -4,8 +4,6 @@ A server that restarts from its AOF has forgotten its replication offset, so the
 *note* beside the data. It pairs a position with the state of the files at that time.
 """
 
-from __future__ import annotations
-
 import contextlib
 import glob
 import json

@@ -6,8 +6,6 @@ than a majority of the servers answer, it pauses writes, until the cluster has c
 primary with a commit. A paused write is not acknowledged, and continues if the network returns.
 """
 
-from __future__ import annotations
-
 import contextlib
 import fcntl
 import os

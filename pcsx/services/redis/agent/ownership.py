@@ -4,8 +4,6 @@ A replica discards whatever it has. A node can get the resource without the reci
 joining the cluster or through a changed constraint, so the agent checks for itself.
 """
 
-from __future__ import annotations
-
 import glob
 import os
 import re
@@ -48,7 +46,7 @@ def is_independent(
         try:
             info = client.info()
             has_data = info["role"] == "master" and has_keys(info)
-        except (NoAnswer, Rejected):
+        except NoAnswer, Rejected:
             has_data = True
     else:
         has_data = has_stored_data(server)

@@ -1,7 +1,5 @@
 """Find, start and stop the server's process, whoever has started it."""
 
-from __future__ import annotations
-
 import contextlib
 import glob
 import os

@@ -4,8 +4,6 @@ A running process cannot join a unit, so the server is restarted. It is read-onl
 data is saved until the new process is seen to have that data. Each step can be repeated.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 

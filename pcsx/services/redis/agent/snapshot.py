@@ -1,7 +1,5 @@
 """Save the server's snapshot, read its position, and turn it into an AOF without `CONFIG`."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re

@@ -4,8 +4,6 @@ The replica asks the primary itself, because a checksum in a node attribute woul
 passwords.
 """
 
-from __future__ import annotations
-
 import contextlib
 import socket
 import threading

@@ -1,7 +1,5 @@
 """The actions of the virtual IP agent. The kernel's list of addresses is its only state."""
 
-from __future__ import annotations
-
 import os
 import socket
 import sys
@@ -25,6 +23,8 @@ from pcsx.services.virtual_ip.agent.announcements import announce
 from pcsx.services.virtual_ip.agent.netlink import AssignedAddress, Interface
 from pcsx.system.detach import run_detached
 from pcsx.system.polling import poll
+lazy from pcsx.services.virtual_ip.agent.entitlement import ask_for_objection
+lazy from pcsx.services.virtual_ip.agent.udp_replies import UdpReplies
 
 _REPEAT_DELAYS_S = (0.05, 0.2, 0.25, 0.5, 1.0)
 """The pauses before each further announcement of a start, because one can get lost."""
@@ -37,7 +37,7 @@ def _parse_ip(text: str) -> bytes:
     """Return the bytes of the address *text*, or none if it is invalid."""
     try:
         return socket.inet_pton(socket.AF_INET6 if ":" in text else socket.AF_INET, text)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return b""
 
 
@@ -86,9 +86,6 @@ class VipResource:
     def _set_udp_replies(self, *, is_wanted: bool) -> None:
         if not (self._udp_port and self._ip):
             return
-
-        # Imported late, because it would slow the start of every other address.
-        from pcsx.services.virtual_ip.agent.udp_replies import UdpReplies
 
         replies = UdpReplies(self._text, self._udp_port)
         if is_wanted:
@@ -139,8 +136,6 @@ class VipResource:
 
         Otherwise the cluster would restart the services that follow it.
         """
-        from pcsx.services.virtual_ip.agent.entitlement import ask_for_objection
-
         resource = os.environ.get("OCF_RESOURCE_INSTANCE", "").partition(":")[0]
         if ask_for_objection(resource, get_parameter("CRM_meta_on_node")):
             return False

@@ -1,7 +1,5 @@
 """Tell the neighbours which MAC address now has a virtual IP."""
 
-from __future__ import annotations
-
 import socket
 import struct
 

@@ -5,8 +5,6 @@ cluster stops its resource. If it took the address then, it would draw the clien
 node that serves them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 from xml.etree import ElementTree
@@ -25,7 +23,7 @@ def ask_for_objection(resource: str, node: str, *, needs_quorum: bool = True) ->
         constraints = ElementTree.fromstring(
             call_tool("cibadmin", "--query", "--scope=constraints")
         )
-    except (ActionFailed, OSError, ElementTree.ParseError):
+    except ActionFailed, OSError, ElementTree.ParseError:
         return "the state of the cluster is unknown"
     return find_objection(status, constraints, resource, node, needs_quorum=needs_quorum)
 
@@ -35,7 +33,7 @@ def is_known_to_lack_quorum() -> bool:
     try:
         summary = call_tool("crm_mon", "--output-as=xml", "--exclude=all", "--include=dc")
         return not _has_quorum(ElementTree.fromstring(summary))
-    except (ActionFailed, OSError, ElementTree.ParseError):
+    except ActionFailed, OSError, ElementTree.ParseError:
         return False
 
 

@@ -3,8 +3,6 @@
 The messages are those of rtnetlink(7) and sock_diag(7). An IP address is its 4 or 16 bytes.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import struct

@@ -5,8 +5,6 @@ chooses the node's own address. Clients ignore such replies. DNAT would fix that
 the virtual IP from the servers that do check where a request was sent.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 from typing import Final

@@ -1,7 +1,5 @@
 """The actions of the agent."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import shutil
@@ -26,6 +24,12 @@ from pcsx.system.programs import run_program
 from .conditions import GuestCondition, GuestObservation, guest_memory_mib
 from .guest import LocalGuest
 from .parameters import GuestParameters, is_true, meta
+lazy from .definition import memory_mib, with_uuid
+lazy from .disk_watcher import run_watcher, unwatch_guest, watch_guest
+lazy from .disks import follow_disks
+lazy from .migration import OutgoingMigration, abort_orphaned_job
+lazy from .other_hosts import has_exited_here, search_other_hosts
+lazy from .shutdown import GuestShutdown, kill_guest
 
 _LIBVIRT_RESTART_S: Final = 15
 """How long a start waits for a libvirt that is restarting."""
@@ -47,8 +51,6 @@ def validate(guest: LocalGuest) -> int:
 
 
 def _checked_definition(parameters: GuestParameters) -> str:
-    from .definition import with_uuid
-
     parameters.validate()
     parameters.migrate_options("")
     definition = with_uuid(parameters.definition, parameters.uuid)
@@ -75,8 +77,6 @@ def _refuse_second_copy(guest: LocalGuest) -> None:
     A host that does not respond cannot block the start, or a broken SSH login would prevent every
     failover. For that host, the cluster's last probe remains the evidence.
     """
-    from .other_hosts import search_other_hosts
-
     search = search_other_hosts(guest, _START_SEARCH_S)
     if search.active:
         raise ActionFailed(f"the guest is already running on {search.active}")
@@ -127,8 +127,6 @@ def _order_host_shutdown() -> None:
 
 def stop(guest: LocalGuest) -> int:
     """Shut the guest down, or destroy it. This succeeds only once its process is gone."""
-    from .shutdown import GuestShutdown
-
     if guest.parameters.has_valid_uuid:  # otherwise no start can have succeeded
         GuestShutdown(guest).run()
     with contextlib.suppress(FileNotFoundError):
@@ -140,8 +138,6 @@ def stop(guest: LocalGuest) -> int:
 
 
 def _kill() -> None:
-    from .shutdown import kill_guest
-
     parameters = GuestParameters()
     if parameters.has_valid_uuid:  # otherwise no start can have succeeded
         guest = LocalGuest(parameters)
@@ -155,8 +151,6 @@ def _require_second_copy(guest: LocalGuest) -> None:
 
     After `virsh migrate`, the cluster takes the only copy for an extra one until its next monitor.
     """
-    from .other_hosts import search_other_hosts
-
     # In this order, or a migration could end between the two questions.
     observation = guest.observe()
     if observation.condition is not GuestCondition.RUNNING:
@@ -216,8 +210,6 @@ def _forget_guest(guest: LocalGuest) -> None:
 
 
 def _forget_disks(guest: LocalGuest) -> None:
-    from .disk_watcher import unwatch_guest
-
     unwatch_guest(guest)
     with contextlib.suppress(OSError):
         os.remove(guest.disk_record)
@@ -227,7 +219,6 @@ def _explain_disappearance(guest: LocalGuest) -> str:
     """Return why a guest that has vanished may be running elsewhere; else an empty string."""
     if not os.path.exists(guest.disk_record):  # a monitor of the role Stopped expects no guest
         return ""
-    from .other_hosts import has_exited_here, search_other_hosts
 
     search = search_other_hosts(guest)
     if search.active:
@@ -253,8 +244,6 @@ def _probe(guest: LocalGuest) -> GuestObservation:
     """Return the guest's state once no migration can change it behind the cluster's back."""
     observation = _check(guest)
     if observation.state in ("running", "paused") and _is_managed():
-        from .migration import abort_orphaned_job
-
         if not abort_orphaned_job(guest):
             raise ActionFailed("a migration of the guest is still in progress")
         observation = _check(guest)
@@ -265,9 +254,6 @@ def _probe(guest: LocalGuest) -> GuestObservation:
 
 def _supervise(guest: LocalGuest, observation: GuestObservation) -> None:
     """Follow the disk images of a running guest, and report its health."""
-    from .disk_watcher import watch_guest
-    from .disks import follow_disks
-
     if observation.condition is GuestCondition.UNSUPERVISED:
         problem = f"it is running, but cannot be migrated because {observation.description}"
     else:
@@ -294,8 +280,6 @@ def _report_memory(guest: LocalGuest, observation: GuestObservation) -> None:
 
 
 def _defined_memory_mib(guest: LocalGuest) -> int:
-    from .definition import memory_mib
-
     with contextlib.suppress(ActionFailed):  # an invalid definition is reported by `validate`
         return memory_mib(guest.parameters.definition)
     return 0
@@ -303,8 +287,6 @@ def _defined_memory_mib(guest: LocalGuest) -> int:
 
 def migrate_to(guest: LocalGuest) -> int:
     """Migrate the guest to the target that the cluster has chosen."""
-    from .migration import OutgoingMigration
-
     try:
         guest.parameters.validate()
         if not meta("migrate_target"):
@@ -349,8 +331,6 @@ def main(action: str) -> int:
 
 def _perform(action: str) -> int:
     if action == "watch-disks":  # not an operation; the agent starts itself with this argument
-        from .disk_watcher import run_watcher
-
         run_watcher()
         return OK
 

@@ -1,7 +1,5 @@
 """What the agent reports to pcsx and reads from it. A daemon that does not answer is no failure."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re

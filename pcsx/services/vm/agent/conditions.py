@@ -1,7 +1,5 @@
 """Decides what condition a guest is in, from libvirt's answer and the host's process table."""
 
-from __future__ import annotations
-
 from enum import Enum
 from typing import Final, NamedTuple
 

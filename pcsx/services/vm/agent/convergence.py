@@ -1,7 +1,5 @@
 """Follows the statistics of a live migration, and decides when it cannot finish."""
 
-from __future__ import annotations
-
 import re
 from typing import Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """What the agent reads in a guest's domain XML."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 from xml.etree import ElementTree

@@ -6,15 +6,14 @@ libvirt emits no event for an external snapshot. The files are only a trigger: t
 private to libvirt, and the monitors still follow the disks if the watcher is not running.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os
 import subprocess
 import sys
 import time
-from typing import IO, TYPE_CHECKING, Final, NamedTuple
+from typing import IO, Final, NamedTuple
+lazy from concurrent.futures import Future, ThreadPoolExecutor
 
 from pcsx.services.ocf.call import ActionFailed
 from pcsx.system.files import try_lock, write_atomically
@@ -23,9 +22,6 @@ from .cluster import state_directory
 from .disks import follow_disks
 from .guest import LocalGuest
 from .parameters import GuestParameters
-
-if TYPE_CHECKING:
-    from concurrent.futures import Future
 
 _POLL_S: Final = 0.1
 _THREADS: Final = 4
@@ -107,8 +103,6 @@ def run_watcher() -> None:
 
 
 def _watch() -> None:
-    from concurrent.futures import ThreadPoolExecutor
-
     followed: dict[WatchedGuest, tuple[int, int]] = {}
     running: dict[WatchedGuest, Future[None]] = {}
     with ThreadPoolExecutor(_THREADS) as pool:

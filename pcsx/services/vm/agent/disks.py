@@ -5,8 +5,6 @@ records that only in the transient domain, so the next start would boot the aban
 lose everything that was written since.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import re

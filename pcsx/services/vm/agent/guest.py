@@ -1,7 +1,5 @@
 """A guest on this host, as libvirt and the process table show it."""
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Live migration on its source. A migration that fails leaves the guest running there."""
 
-from __future__ import annotations
-
 import contextlib
 import math
 import signal

@@ -1,7 +1,5 @@
 """Finds a guest that was started on another host, or migrated there, without the cluster."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re

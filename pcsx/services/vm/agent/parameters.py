@@ -1,7 +1,5 @@
 """The parameters of one call of the agent, its time limit, and its exit codes."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

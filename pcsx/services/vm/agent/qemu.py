@@ -1,11 +1,11 @@
 """Finds a guest's QEMU process and controls it while libvirt cannot."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re
 from typing import Final
+lazy import json
+lazy import socket
 
 _LOGIN_USERS: Final = range(1000, 60000)
 _MONITOR_TIMEOUT_S: Final = 2
@@ -16,7 +16,7 @@ def _read(pid: int | str, name: str) -> bytes:
     try:
         with open(f"/proc/{pid}/{name}", "rb") as file:
             return file.read()
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return b""
 
 
@@ -63,9 +63,6 @@ def ask_monitor(pid: int, command: str) -> dict[str, object] | None:
 
     QEMU serves one client at a time, so this works only while libvirt is not connected.
     """
-    import json
-    import socket
-
     # libvirt keeps the monitor's socket beside the guest's master key.
     directory = re.search(rb'(/[^\0",=]+)/master-key\.aes', _read(pid, "cmdline"))
     if directory is None:

@@ -1,7 +1,5 @@
 """Stops a guest: by a clean shutdown if it can still respond to one, otherwise by force."""
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

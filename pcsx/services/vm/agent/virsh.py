@@ -1,7 +1,5 @@
 """Calls libvirt through virsh, with a time limit for every call."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re

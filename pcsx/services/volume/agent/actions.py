@@ -1,7 +1,5 @@
 """The actions of the volume agent."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import shutil

@@ -5,8 +5,6 @@ without DRBD, and the image does not end in a signature that `blkid` could attri
 own disk. The file `copy` identifies the copy, and has the last record that listed it.
 """
 
-from __future__ import annotations
-
 import contextlib
 import fcntl
 import glob

@@ -4,8 +4,6 @@ DRBD has no command that lists the marked blocks of an attached disk. The layout
 `struct meta_data_on_disk` in the driver's drbd_main.c.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re

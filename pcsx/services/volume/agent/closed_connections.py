@@ -3,8 +3,6 @@
 Once their IPsec policy is gone, that data would be sent in clear text. See sock_diag(7).
 """
 
-from __future__ import annotations
-
 import contextlib
 import socket
 import struct

@@ -1,7 +1,5 @@
 """The agent's interface to pcsx: the record, the nodes' reports, requests, score and health."""
 
-from __future__ import annotations
-
 import contextlib
 import re
 import signal

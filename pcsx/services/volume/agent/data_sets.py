@@ -4,8 +4,6 @@ The state of a swap is nothing but the renames that it has made. After a power c
 promotion completes one that has begun, so no program sees a mixture.
 """
 
-from __future__ import annotations
-
 import fcntl
 import glob
 import json

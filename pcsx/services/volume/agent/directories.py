@@ -4,8 +4,6 @@ On the volume's file system, which is mounted at *root*, each directory has its 
 functions can be repeated after an interruption, and raise `ActionFailed`.
 """
 
-from __future__ import annotations
-
 import os
 import pwd
 import shutil

@@ -4,8 +4,6 @@
 watchdog leaves. The numbers are those of linux/drbd_genl.h.
 """
 
-from __future__ import annotations
-
 import functools
 import struct
 from enum import IntEnum

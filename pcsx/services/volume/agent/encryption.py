@@ -4,8 +4,6 @@ Policies make the kernel drop whatever is not protected on the mirror's TCP port
 keys carries nothing. On the wire, all packets are UDP between that port number of both nodes.
 """
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import fcntl
@@ -275,7 +273,7 @@ def _read_notes(name: str) -> _Notes:
     try:
         (nonce, installed, key_id, key_changed_at), holder = json.loads(read(_notes_path(name)))
         return _Notes(KeyMemory(nonce, tuple(installed), key_id, key_changed_at), holder)
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         return _Notes()
 
 

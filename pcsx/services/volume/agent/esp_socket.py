@@ -4,8 +4,6 @@ Many clouds and firewalls drop ESP itself, but carry UDP. The kernel unwraps suc
 a socket is bound to their port. A `sleep` process holds it, so the link outlasts the daemon.
 """
 
-from __future__ import annotations
-
 import contextlib
 import glob
 import os
@@ -83,6 +81,6 @@ def _has_marks(pid: int, marks: dict[str, str]) -> bool:
         if os.stat(f"/proc/{pid}").st_uid != os.geteuid():
             return False
         variables = read_exactly(f"/proc/{pid}/environ").split("\0")
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return False
     return all(f"{name}={value}" in variables for name, value in marks.items())

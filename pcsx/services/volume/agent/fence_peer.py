@@ -1,7 +1,5 @@
 """DRBD's fence-peer handler: record that the peer's copy is stale, so that writes can resume."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import sys

@@ -6,8 +6,6 @@ No mount option shortens that for overwritten or memory-mapped files.
 The *counter* shows which of two copies is later; see `proof.py`.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import re

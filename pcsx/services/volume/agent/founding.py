@@ -1,7 +1,5 @@
 """Tell the source whether this node has files for a volume, and hold back an empty start."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

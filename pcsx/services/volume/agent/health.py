@@ -1,7 +1,5 @@
 """Describe the state of an instance for the status, failover readiness and the metrics."""
 
-from __future__ import annotations
-
 from typing import Final, Literal, NamedTuple
 
 from pcsx.common.health import (

@@ -3,8 +3,6 @@
 `MachineFacts.inspect` runs this on the node. It changes nothing.
 """
 
-from __future__ import annotations
-
 import glob
 import grp
 import hashlib

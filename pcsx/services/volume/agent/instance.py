@@ -1,7 +1,5 @@
 """One instance of a volume: what this node knows about it, and the steps that all roles share."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import time
@@ -29,7 +27,7 @@ ATTACHED_FILES: Final = "attached-files"
 _COMMIT_ATTEMPTS: Final = 20
 _POLL_S: Final = 0.1
 
-Revision = Callable[[NodeView], VolumeRecord | None]
+type Revision = Callable[[NodeView], VolumeRecord | None]
 """Derives the next record from a view, or returns None to leave the record as it is."""
 
 

@@ -5,8 +5,6 @@ They are ESP in transport mode with AES-256-GCM, inside of UDP. All of them carr
 never on a command line. The structures are those of linux/xfrm.h.
 """
 
-from __future__ import annotations
-
 import contextlib
 import socket
 import struct

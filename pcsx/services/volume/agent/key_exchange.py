@@ -11,8 +11,6 @@ them is needed again. Whatever loses that memory, such as a reboot, loses the no
 New keys replace old ones without a gap: an end sends with them once the other can receive them.
 """
 
-from __future__ import annotations
-
 import hmac
 import re
 from collections.abc import Mapping

@@ -4,8 +4,6 @@ This leaves DRBD's metadata as a power cut would. The copy keeps its generation 
 activity log covers the blocks that may differ from the peer's. The record is not changed.
 """
 
-from __future__ import annotations
-
 import contextlib
 import signal
 import time

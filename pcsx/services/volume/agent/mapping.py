@@ -4,8 +4,6 @@ It is a linear mapping of the device mapper, and stores nothing. During a snapsh
 each block that is overwritten to a temporary file. If that fails, only the snapshot is lost.
 """
 
-from __future__ import annotations
-
 import contextlib
 import fcntl
 import os
@@ -62,7 +60,7 @@ class VolumeMapping:
                     run("modprobe", "dm-mod")
                 self._remove_snapshot()
                 self._map_linearly(sectors)
-        except (ActionFailed, OSError):
+        except ActionFailed, OSError:
             # The service does not need snapshots, and a backup reports that it cannot have one.
             self.remove()
 
@@ -181,7 +179,7 @@ class VolumeMapping:
                 for point in mounts.mount_points(device):
                     run("umount", point)
                 device_mapper.remove(self._snapshot)
-            except (ActionFailed, OSError):
+            except ActionFailed, OSError:
                 if time.monotonic() > deadline_s:
                     raise
                 mounts.end_users(device, signal.SIGKILL)

@@ -1,7 +1,5 @@
 """The volume's DRBD resource. Its configuration is generated under /run, so /etc is never read."""
 
-from __future__ import annotations
-
 import contextlib
 import math
 import os

@@ -1,7 +1,5 @@
 """The file system on the mirror: create, check, mount, grow and unmount it."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re
@@ -9,6 +7,7 @@ import signal
 import time
 from collections.abc import Collection, Iterator
 from typing import Final, NamedTuple
+lazy import ctypes
 
 from pcsx.services.ocf.call import ActionFailed
 from pcsx.services.ocf.files import read_exactly
@@ -112,8 +111,6 @@ def unmount_in_other_namespaces(device: str) -> None:
 
 def _unmount_beside(process: str, points: list[str]) -> None:
     """Unmount *points* in the namespace of *process*, whose programs must not be trusted."""
-    import ctypes  # it is rarely needed, and would slow every monitor
-
     library = ctypes.CDLL(None)
     child = os.fork()
     if child == 0:

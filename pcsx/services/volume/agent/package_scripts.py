@@ -4,8 +4,6 @@ A hook has dpkg lift the immutable attribute while it is running. Whatever a scr
 served, because the next monitor or promotion sets it aside.
 """
 
-from __future__ import annotations
-
 import os
 import zlib
 from collections.abc import Iterable

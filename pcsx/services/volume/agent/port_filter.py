@@ -4,8 +4,6 @@ IPsec proves which node a packet comes from, but not which program: it would enc
 connection to the peer, and it does not apply on loopback.
 """
 
-from __future__ import annotations
-
 import hashlib
 import socket
 

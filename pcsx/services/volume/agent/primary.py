@@ -1,7 +1,5 @@
 """The monitor of the primary: check the mounts, keep the record true, and heal the mirror."""
 
-from __future__ import annotations
-
 import time
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Find processes, by their program or by the directory that they write to."""
 
-from __future__ import annotations
-
 import os
 import stat
 from collections.abc import Iterator

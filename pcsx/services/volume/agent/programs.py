@@ -1,7 +1,5 @@
 """Run the system's storage tools, and turn their failures into exit reasons."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from pcsx.services.ocf.call import NOT_INSTALLED, ActionFailed

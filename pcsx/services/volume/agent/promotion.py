@@ -1,7 +1,5 @@
 """Make this node the primary and mount the directories, or undo that."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import signal
@@ -164,7 +162,7 @@ def _release(mirror: Mirror, mapping: VolumeMapping) -> None:
         try:
             mapping.remove()
             mirror.demote()
-        except (ActionFailed, OSError):
+        except ActionFailed, OSError:
             if time.monotonic() > deadline:
                 raise
             mounts.end_users(mapping.device, signal.SIGKILL)

@@ -4,8 +4,6 @@ The receipt is in the cluster's log, where no backup or snapshot of this machine
 earlier one. See `proof.py`.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from .flushing import COUNTER, read_counter

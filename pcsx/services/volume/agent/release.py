@@ -7,8 +7,6 @@
 None of them changes the volume. If it starts again, it seals the directories as before.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from typing import Final

@@ -3,8 +3,6 @@
 DRBD cannot tell which copy is right. The primary's is what clients have been served, so it wins.
 """
 
-from __future__ import annotations
-
 import time
 from itertools import islice
 from typing import Final

@@ -4,8 +4,6 @@
 numbers of those that differed. Until that is known, the list is `DATE.pending`, and has them all.
 """
 
-from __future__ import annotations
-
 import glob
 import os
 import time

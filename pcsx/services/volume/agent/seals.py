@@ -4,8 +4,6 @@ A *sealed* directory is an immutable mount point whose only file says which volu
 What was in its place is the *original*, which is kept beside it until the administrator deletes it.
 """
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import glob

@@ -1,7 +1,5 @@
 """The work of a node that is not the primary: keep the copy that the record gives it, if any."""
 
-from __future__ import annotations
-
 import time
 from typing import Final
 

@@ -4,8 +4,6 @@ Each write crosses the network, so most of a copy is made while its program is r
 stop, a second pass reads only the files that have changed since.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import shutil
@@ -16,7 +14,7 @@ from typing import Final
 
 from pcsx.system.files import sync_file_system
 
-Stamps = Mapping[str, str]
+type Stamps = Mapping[str, str]
 """By a file's path, the inode and the time of change of the version that its copy has."""
 
 _READ_BYTES: Final = 1 << 20

@@ -1,7 +1,5 @@
 """What the monitors of all roles share."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from pcsx.services.ocf.call import ActionFailed

@@ -1,7 +1,5 @@
 """The primary's part of a verification: start, resume and finish a pass. See `verification.py`."""
 
-from __future__ import annotations
-
 import time
 from typing import Final
 

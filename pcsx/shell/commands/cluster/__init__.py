@@ -1,7 +1,5 @@
 """`pcsx cluster`: create, start and stop the cluster, and manage its nodes and its CIB."""
 
-from __future__ import annotations
-
 from pcsx.shell.commands.cluster.level import command
 
 __all__ = ["command"]

@@ -1,7 +1,5 @@
 """`pcsx cluster cipher`: show the cluster's cipher suite, and change it while services run."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.change.intent import Intent

@@ -1,7 +1,5 @@
 """`cluster config`: show the cluster's nodes; show and change the settings of a corosync.conf."""
 
-from __future__ import annotations
-
 import ipaddress
 import json
 import uuid as uuids
@@ -17,6 +15,7 @@ from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 from pcsx.shell.foreign import corosync_conf as conf
+lazy from pcsx.protocol import GetStatus
 
 GROUPS: Final = ("transport", "compression", "crypto", "totem")
 
@@ -128,8 +127,6 @@ def _describe_device(root: conf.Section) -> dict[str, Any] | None:
 
 def _describe_running(run: Run) -> dict[str, Any]:
     """Describe the running cluster in the format of `describe`, with empty Corosync options."""
-    from pcsx.protocol import GetStatus
-
     run.live_only("pcsx cluster config")
     status = run.source.call(GetStatus())
     addresses_by_node = {

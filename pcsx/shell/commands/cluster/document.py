@@ -1,7 +1,5 @@
 """`cluster cib`, `cib-push`, `cib-upgrade`, `edit` and `verify`: work on the whole CIB."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 from typing import Final
@@ -22,6 +20,8 @@ from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 from pcsx.shell.sources.file import FileSource
+lazy from pcsx.change.rules.advice import check_agents
+lazy from pcsx.shell.agents.lookup import Agents
 
 SCOPES = ("configuration", *SECTIONS)
 _CODES_OF_PCSX_ONLY: Final = ("needs-corosync", "option-no-effect", "option-rule")
@@ -201,9 +201,6 @@ def verify(run: Run, words: list[str]) -> None:
     if (run.is_read_only and not words) or pacemaker_version(document):
         findings = [finding for finding in findings if finding.code not in _CODES_OF_PCSX_ONLY]
     if run.flag("full"):
-        from pcsx.change.rules.advice import check_agents
-        from pcsx.shell.agents.lookup import Agents
-
         findings += check_agents(document, Agents(run))
     run.give([finding.to_json() for finding in findings])
     run.judge(findings)

@@ -1,7 +1,5 @@
 """Subcommands of `pcs cluster` that pcsx does not need, or provides under another name."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.change.intent import Intent
@@ -10,6 +8,12 @@ from pcsx.errors import Failed, Finding
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import IGNORED, CommandGroup
 from pcsx.shell.foreign import unsupported
+lazy from pcsx.protocol import GetStatus
+lazy from pcsx.shell.change.temporary import outliving_terminal
+lazy from pcsx.shell.commands.cluster_live import VERBS, wait_online
+lazy from pcsx.shell.commands.host import auth as host_auth
+lazy from pcsx.shell.commands.pcsd import status
+lazy from pcsx.shell.commands.report import write
 
 _RENAME: Final = (
     "this step is not needed, because pcsx updates all references when you rename a node",
@@ -78,9 +82,6 @@ def restart(run: Run, words: list[str]) -> None:
     Example:
         pcsx cluster restart --wait
     """
-    from pcsx.shell.change.temporary import outliving_terminal
-    from pcsx.shell.commands.cluster_live import VERBS, wait_online
-
     wait_s = run.wait_s
     run.drop_option("wait")
     with outliving_terminal():  # a node that has stopped does not start again on its own
@@ -115,8 +116,6 @@ def clear(run: Run, words: list[str]) -> None:
 
 
 def _members(run: Run) -> list[str]:
-    from pcsx.protocol import GetStatus
-
     return [str(node["name"]) for node in run.source.call(GetStatus())["nodes"]]
 
 
@@ -127,8 +126,6 @@ def auth(run: Run, words: list[str]) -> None:
     Example:
         pcsx cluster auth
     """
-    from pcsx.shell.commands.host import auth as host_auth
-
     host_auth(run, [])
 
 
@@ -139,8 +136,6 @@ def pcsd_status(run: Run, words: list[str]) -> None:
     Example:
         pcsx cluster pcsd-status
     """
-    from pcsx.shell.commands.pcsd import status
-
     status(run, [word for word in words if word != "all"])
 
 
@@ -151,6 +146,4 @@ def report(run: Run, words: list[str]) -> None:
     Example:
         pcsx cluster report fault.tar.gz
     """
-    from pcsx.shell.commands.report import write
-
     write(run, words)

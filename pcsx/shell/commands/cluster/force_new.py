@@ -4,8 +4,6 @@ force-new gives the cluster a new *lineage* id, so that nodes with the old histo
 until they rejoin.
 """
 
-from __future__ import annotations
-
 import sys
 
 from pcsx.change.intent import Intent
@@ -16,6 +14,7 @@ from pcsx.shell.base.asking import typed, yes
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 from pcsx.text.split_brain import SPLIT_BRAIN_WARNING, force_new_advice
+lazy from pcsx.shell.procedures.watchdogs import warn_if_unarmed
 
 REJOIN_S = 60.0
 
@@ -101,8 +100,6 @@ def rejoin(run: Run, words: list[str]) -> None:
     Example:
         pcsx cluster rejoin --yes
     """
-    from pcsx.shell.procedures.watchdogs import warn_if_unarmed
-
     run.live_only("pcsx cluster rejoin")
     if not (run.force or run.flag("yes") or _confirm_discard()):
         raise Failed(

@@ -3,11 +3,8 @@
 The steps are in `shell/takeover/`. For importing a saved configuration, see `takeover.py` here.
 """
 
-from __future__ import annotations
-
 import sys
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from pcsx.change.intent import Intent
 from pcsx.errors import Failed
@@ -16,11 +13,24 @@ from pcsx.shell.base.files import read_text
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 from pcsx.values import parse_bool
-
-if TYPE_CHECKING:
-    from pcsx.cib.document import Cib
-    from pcsx.shell.takeover.context import Context
-    from pcsx.shell.takeover.progress import TakeoverProgress
+lazy from pcsx.cib.document import Cib
+lazy from pcsx.cib.nodes.members import members_of
+lazy from pcsx.cib.pacemaker import takeover
+lazy from pcsx.cib.validation.unsupported_agents import sbd_devices
+lazy from pcsx.protocol import NodeInfo
+lazy from pcsx.shell.commands.cluster.takeover import (
+    installed_agents,
+    missing_agents,
+    ring_rows,
+    show_rows,
+)
+lazy from pcsx.shell.foreign.corosync_nodes import read_corosync_conf
+lazy from pcsx.shell.foreign.corosync_token import file_timeout_ms
+lazy from pcsx.shell.pacemaker.tools import COROSYNC_CONF
+lazy from pcsx.shell.procedures.setup import check_setup
+lazy from pcsx.shell.takeover import compare, pacemaker, preflight, steps, way_back
+lazy from pcsx.shell.takeover.context import ROLLBACK_HINT, Context
+lazy from pcsx.shell.takeover.progress import TakeoverProgress
 
 
 def register(level: CommandGroup) -> None:
@@ -55,8 +65,6 @@ def take_over(run: Run, words: list[str]) -> None:
     Example: check first, then take over
         pcsx --dry-run cluster takeover
     """
-    from pcsx.shell.takeover.progress import TakeoverProgress
-
     run.live_only("it takes over a running cluster")
     if words:
         _go_back(run, TakeoverProgress.read())
@@ -65,9 +73,6 @@ def take_over(run: Run, words: list[str]) -> None:
 
 
 def _go_forward(run: Run, progress: TakeoverProgress) -> None:
-    from pcsx.shell.takeover import pacemaker, preflight, steps
-    from pcsx.shell.takeover.context import ROLLBACK_HINT
-
     if progress.done:
         run.note("Resuming the takeover that was started earlier")
     is_pacemaker_stopped = "stop" in progress.done and pacemaker.configuration_if_whole() is None
@@ -109,19 +114,6 @@ def _go_forward(run: Run, progress: TakeoverProgress) -> None:
 
 def _check(run: Run, progress: TakeoverProgress, *, shows_report: bool) -> Context:
     """Check the running Pacemaker, and record what the way back needs; return the context."""
-    from pcsx.cib.nodes.members import members_of
-    from pcsx.cib.pacemaker import takeover
-    from pcsx.shell.commands.cluster.takeover import (
-        installed_agents,
-        missing_agents,
-        ring_rows,
-        show_rows,
-    )
-    from pcsx.shell.foreign.corosync_nodes import read_corosync_conf
-    from pcsx.shell.foreign.corosync_token import file_timeout_ms
-    from pcsx.shell.procedures.setup import check_setup
-    from pcsx.shell.takeover import compare, pacemaker, preflight
-
     cib = pacemaker.configuration()
     timeout_ms = file_timeout_ms(read_corosync_conf(_corosync_conf(run)))
     context = replace(
@@ -164,8 +156,6 @@ def _check(run: Run, progress: TakeoverProgress, *, shows_report: bool) -> Conte
 
 
 def _go_back(run: Run, progress: TakeoverProgress) -> None:
-    from pcsx.shell.takeover import way_back
-
     is_finished = not progress.done
     if is_finished:
         context = _finished_takeover(run, progress)
@@ -198,10 +188,6 @@ def _go_back(run: Run, progress: TakeoverProgress) -> None:
 
 def _finished_takeover(run: Run, progress: TakeoverProgress) -> Context:
     """Fill in *progress* for a cluster that pcsx manages, as if all steps had just been done."""
-    from pcsx.cib.validation.unsupported_agents import sbd_devices
-    from pcsx.protocol import NodeInfo
-    from pcsx.shell.takeover import compare, pacemaker, steps
-
     progress.cluster = run.source.call(NodeInfo())["cluster"]
     not_here = Failed(
         "no takeover was started on this node",
@@ -230,16 +216,10 @@ def _finished_takeover(run: Run, progress: TakeoverProgress) -> Context:
 
 def _context(run: Run, progress: TakeoverProgress, cib: Cib) -> Context:
     """Return the context for the steps. Pacemaker's *cib* has the names of the nodes."""
-    from pcsx.cib.nodes.members import members_of
-    from pcsx.shell.takeover import pacemaker
-    from pcsx.shell.takeover.context import Context
-
     name, nodes = pacemaker.read_cluster_nodes(_corosync_conf(run), dict(members_of(cib)))
     progress.cluster = progress.cluster or name
     return Context(run, progress, nodes)
 
 
 def _corosync_conf(run: Run) -> str:
-    from pcsx.shell.pacemaker.tools import COROSYNC_CONF
-
     return run.option("corosync_conf") or COROSYNC_CONF

@@ -4,8 +4,6 @@ The subcommands in `LIVE` are implemented in `commands/cluster_live.py`, which i
 of them is used.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 
@@ -23,6 +21,7 @@ from pcsx.shell.commands.cluster import (
 )
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
+lazy from pcsx.shell.commands.cluster_live import VERBS
 
 LIVE: Final = {
     "accept": (
@@ -81,8 +80,6 @@ command = CommandGroup(
 
 def _make_live_command(name: str, text: str) -> Callable[[Run, list[str]], None]:
     def body(run: Run, words: list[str]) -> None:
-        from pcsx.shell.commands.cluster_live import VERBS
-
         VERBS[name](run, words)
 
     body.__doc__ = f"{text}\n\n\b\nExample:\n    pcsx cluster {name}"

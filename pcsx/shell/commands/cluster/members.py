@@ -4,8 +4,6 @@ The daemon answers `NodeInfo` even while its node is waiting to join a cluster.
 `QuorumInfo` predicts, under `foreseen`, what would happen to quorum without the given nodes.
 """
 
-from __future__ import annotations
-
 import contextlib
 import ipaddress
 import os
@@ -53,6 +51,17 @@ from pcsx.shell.procedures.setup import connect
 from pcsx.system.polling import poll
 from pcsx.system.programs import run_program
 from pcsx.values import parse_duration_ms
+lazy from pcsx.change.rules.duplicates import check_fenced_duplicates
+lazy from pcsx.cib.validation.unsupported_agents import unusable_findings
+lazy from pcsx.readiness.link_quality import is_below_limit
+lazy from pcsx.services.volume.change_rules import check_node_rename
+lazy from pcsx.shell.commands.ring import links
+lazy from pcsx.shell.nodes.extra_copies import find_extra_copies
+lazy from pcsx.shell.nodes.readiness import check_start_readiness, failover_findings
+lazy from pcsx.shell.pacemaker.check import check_failovers
+lazy from pcsx.shell.pacemaker.detection import find_pacemaker
+lazy from pcsx.shell.procedures.watchdogs import warn_if_unarmed
+lazy from pcsx.shell.services.hetzner.commands.membership import record_own_server
 
 JOIN_S: Final = 60.0
 ETHERNET_PAYLOAD: Final = 1472
@@ -150,9 +159,6 @@ def join(run: Run, words: list[str]) -> None:
     Example:
         pcsx cluster join afrgc2lc...
     """
-    from pcsx.shell.procedures.watchdogs import warn_if_unarmed
-    from pcsx.shell.services.hetzner.commands.membership import record_own_server
-
     wait_s = run.wait_s or JOIN_S
     request = ClusterJoin(words[0], tuple(words[1:]), int(wait_s * 1000), run.force)
     try:
@@ -312,8 +318,6 @@ def rename_node(run: Run, words: list[str]) -> None:
     Example:
         pcsx cluster node rename n3 db3
     """
-    from pcsx.services.volume.change_rules import check_node_rename
-
     client = connect(run)
     request = NodeRename(words[0], words[1])
     if is_repeated(run, request):
@@ -481,8 +485,6 @@ def link_status(run: Run, words: list[str]) -> None:
     Example:
         pcsx cluster link status
     """
-    from pcsx.shell.commands.ring import links
-
     links(run, words)
 
 
@@ -576,17 +578,9 @@ def check(run: Run, words: list[str]) -> None:
     Example:
         pcsx cluster check
     """
-    if not run.is_live:
-        from pcsx.shell.pacemaker.check import check_failovers
-        from pcsx.shell.pacemaker.detection import find_pacemaker
-
-        if cluster := find_pacemaker(run, is_assumed=True):
-            check_failovers(run, cluster)
-            return
-    from pcsx.change.rules.duplicates import check_fenced_duplicates
-    from pcsx.cib.validation.unsupported_agents import unusable_findings
-    from pcsx.shell.nodes.extra_copies import find_extra_copies
-    from pcsx.shell.nodes.readiness import check_start_readiness, failover_findings
+    if not run.is_live and (cluster := find_pacemaker(run, is_assumed=True)):
+        check_failovers(run, cluster)
+        return
 
     client = connect(run)
     try:
@@ -699,8 +693,6 @@ def _check_ports(nodes: list[DaemonNode]) -> Iterator[Finding]:
 
 def _check_ring(client: Client, nodes: list[DaemonNode]) -> Iterator[Finding]:
     """Yield warnings about clock skew, a small MTU, and missing real-time priority."""
-    from pcsx.readiness.link_quality import is_below_limit
-
     try:
         stats = client.call(RingStats())["stats"]
         ring = client.call(RingStatus())

@@ -1,7 +1,5 @@
 """`pcsx cluster node remove`: drain and stop a node, and take it out of the cluster."""
 
-from __future__ import annotations
-
 import contextlib
 import time
 from collections.abc import Iterator
@@ -36,6 +34,11 @@ from pcsx.shell.procedures.evacuation import leaving
 from pcsx.shell.procedures.leaving import staying
 from pcsx.shell.procedures.lock import one_disruption_at_a_time
 from pcsx.system.polling import poll
+lazy from pcsx.cib.resources.exclusive import exclusive_resources
+lazy from pcsx.pe.actions.fencing_orders import describe_missing_fencing
+lazy from pcsx.pe.read.working_set import working_set
+lazy from pcsx.shell.output.running import running_on
+lazy from pcsx.shell.services.hetzner.commands.membership import forget_server
 
 
 def register(node: CommandGroup) -> None:
@@ -55,8 +58,6 @@ def remove(run: Run, words: list[str]) -> None:
     Example:
         pcsx cluster node remove n3
     """
-    from pcsx.shell.services.hetzner.commands.membership import forget_server
-
     name = words[0]
     run.live_only("pcsx cluster")
     client = Client(timeout_s=run.request_timeout_s, only_asks=run.flag("dry-run"))
@@ -132,10 +133,6 @@ def _retire(run: Run, client: Client, status: StatusReply, name: str) -> None:
 
 def _review_leftovers(run: Run, status: StatusReply, name: str) -> list[str]:
     """Return the services that the node *name* would leave running. Without --force, refuse."""
-    from pcsx.pe.actions.fencing_orders import describe_missing_fencing
-    from pcsx.pe.read.working_set import working_set
-    from pcsx.shell.output.running import running_on
-
     cib = Cib.from_bytes(status["cib"].encode())
     work = working_set(cib, datetime.now(UTC))
     leftovers = running_on(cib, name)
@@ -162,8 +159,6 @@ def _review_leftovers(run: Run, status: StatusReply, name: str) -> list[str]:
 
 def _warn_about_offline_node(run: Run, status: StatusReply, node: DaemonNode) -> None:
     """Warn about the forced removal of an offline *node* that is not known to be off."""
-    from pcsx.shell.output.running import running_on
-
     name = node["name"]
     cib = Cib.from_bytes(status["cib"].encode())
     if node.get("why") == "left" and (running := running_on(cib, name)):
@@ -176,8 +171,6 @@ def _warn_about_offline_node(run: Run, status: StatusReply, node: DaemonNode) ->
 
 def _describe_leftovers(cib: Cib, name: str, ids: list[str]) -> Iterator[Finding]:
     """Yield what becomes of the services *ids*, which keep running on the removed node *name*."""
-    from pcsx.cib.resources.exclusive import exclusive_resources
-
     exclusive = exclusive_resources(cib)
     for id in ids:
         is_exclusive = exclusive.must_run_once(id, promoted=False)

@@ -4,8 +4,6 @@ Each takes two steps: the machine is *enrolled*, which gives it its keys, and th
 the resource or meta attributes that connect to it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from typing import Final
@@ -21,6 +19,8 @@ from pcsx.shell.core import args
 from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
+lazy from pcsx.shell.change.idempotence import require_update
+lazy from pcsx.shell.procedures.watchdogs import check_new_remote_node
 
 _SLOW_OPERATIONS = ("start", "stop", "migrate_to", "migrate_from", "reload", "reload-agent")
 ADVISED: Final = [
@@ -59,8 +59,6 @@ def add_remote(run: Run, words: list[str]) -> None:
     Example:
         pcsx cluster node add-remote worker1 192.0.2.9 reconnect_interval=60
     """
-    from pcsx.shell.procedures.watchdogs import check_new_remote_node
-
     name = words[0]
     rest = words[1:]
     parts = args.sections(rest, ("op", "meta"), once=("op",))
@@ -109,7 +107,7 @@ def _enroll_machine(run: Run, name: str, host: str, port: str) -> Iterator[None]
     try:
         yield
     # The change may have been committed, so keep the enrollment for a repeat of the command.
-    except (NoCluster, TimedOut):
+    except NoCluster, TimedOut:
         raise
     except PcsxError as error:
         with suppress(PcsxError):  # the first error is the one to report
@@ -208,8 +206,6 @@ def add_guest(run: Run, words: list[str]) -> None:
         known = [name for name, _ in read.agents_everywhere(run.cib())]
         raise Failed(*unknown("primitive", id, known))
     if run.flag("idempotent") and read.meta(run.cib(), id).get("remote-node") == name:
-        from pcsx.shell.change.idempotence import require_update
-
         require_update(run, name, run.cib(), resources.set_meta(run.cib(), id, options))
         run.change(lambda base: resources.set_meta(base, id, options))
         return

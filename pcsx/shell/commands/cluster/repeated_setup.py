@@ -1,7 +1,5 @@
 """`cluster setup --idempotent` on an existing cluster: compare it with the requested one."""
 
-from __future__ import annotations
-
 import socket
 import time
 from collections.abc import Iterator, Mapping, Sequence
@@ -17,7 +15,7 @@ from pcsx.values import split_address
 CONCURRENT_SETUP_S: Final = 3.0
 """How long to wait for a concurrent setup on another node to set the quorum options."""
 
-_Differences = dict[str, tuple[str, str]]
+type _Differences = dict[str, tuple[str, str]]
 """The current and the requested value of each setting that differs."""
 
 
@@ -84,7 +82,8 @@ def _node_differences(
         requested = requested_nodes.get(node["name"])
         actual = node["addresses"]
         if requested and not (
-            len(requested) == len(actual) and all(map(_matches_address, requested, actual))
+            len(requested) == len(actual)
+            and all(map(_matches_address, requested, actual, strict=True))
         ):
             yield node["name"], (",".join(actual), ",".join(requested))
 
@@ -101,7 +100,7 @@ def _matches_address(host_spec: str, address: str) -> bool:
 def _resolve(host: str) -> set[str]:
     try:
         return {str(entry[4][0]) for entry in socket.getaddrinfo(host, None)}
-    except (OSError, UnicodeError):
+    except OSError, UnicodeError:
         return set()
 
 

@@ -1,7 +1,5 @@
 """`cluster setup`: create a cluster, or with --corosync_conf only write that file."""
 
-from __future__ import annotations
-
 import socket
 import uuid
 from collections.abc import Iterator
@@ -17,6 +15,17 @@ from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import IGNORED, CommandGroup
 from pcsx.shell.foreign import corosync_conf
 from pcsx.system.files import write_atomically
+lazy from pcsx.cib.properties.quorum_options import FAILURE_TIMEOUT, quorum_findings
+lazy from pcsx.client import Client
+lazy from pcsx.protocol import PROFILES, QuorumUpdate, SetupNode
+lazy from pcsx.shell.base.called import is_called
+lazy from pcsx.shell.commands.cluster import setup_fencing
+lazy from pcsx.shell.commands.cluster.members import enable
+lazy from pcsx.shell.commands.cluster.repeated_setup import is_set_up
+lazy from pcsx.shell.foreign.corosync_token import TOKEN_KEYS, carry_over_timeout, token_timeout_ms
+lazy from pcsx.shell.procedures.setup import create_cluster
+lazy from pcsx.shell.procedures.watchdogs import NEEDS_WITNESS
+lazy from pcsx.shell.services.hetzner.commands import membership as hetzner
 
 KEYWORDS: Final = ("transport", "totem", "quorum")
 IN_TRANSPORT: Final = ("link", "compression", "crypto")
@@ -110,17 +119,6 @@ def setup(run: Run, words: list[str]) -> None:
 
 def _create_cluster(run: Run, wanted: corosync_conf.Setup) -> None:
     """Have the daemons create the cluster, and then apply its other options."""
-    from pcsx.cib.properties.quorum_options import FAILURE_TIMEOUT, quorum_findings
-    from pcsx.client import Client
-    from pcsx.protocol import PROFILES, QuorumUpdate, SetupNode
-    from pcsx.shell.base.called import is_called
-    from pcsx.shell.commands.cluster import setup_fencing
-    from pcsx.shell.commands.cluster.members import enable
-    from pcsx.shell.commands.cluster.repeated_setup import is_set_up
-    from pcsx.shell.foreign.corosync_token import TOKEN_KEYS, carry_over_timeout, token_timeout_ms
-    from pcsx.shell.procedures.setup import create_cluster
-    from pcsx.shell.services.hetzner.commands import membership as hetzner
-
     run.live_only("pcsx cluster setup")
     if timeout := run.option("failure-timeout"):
         wanted = replace(wanted, quorum={**wanted.quorum, FAILURE_TIMEOUT: timeout})
@@ -144,8 +142,6 @@ def _create_cluster(run: Run, wanted: corosync_conf.Setup) -> None:
     is_new = not (run.flag("idempotent") and is_set_up(run, wanted))
     if is_new:
         if search and len(wanted.nodes) == 2:
-            from pcsx.shell.procedures.watchdogs import NEEDS_WITNESS
-
             hint = f"Run the setup without --fencing. {NEEDS_WITNESS.hint}"
             run.judge([replace(NEEDS_WITNESS, hint=hint)])
         nodes = tuple(SetupNode(name, tuple(addresses)) for name, addresses in wanted.nodes)
@@ -189,7 +185,7 @@ def _check_resolvable(wanted: corosync_conf.Setup) -> list[Finding]:
     for name in corosync_conf.host_names(wanted):
         try:
             socket.getaddrinfo(name, None)
-        except (OSError, UnicodeError):
+        except OSError, UnicodeError:
             missing.append(name)
     if not missing:
         return []

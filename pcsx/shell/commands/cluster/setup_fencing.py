@@ -1,7 +1,5 @@
 """`cluster setup --fencing`, and the choices that setup lists without that option."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from contextlib import suppress
 from typing import Final
@@ -16,6 +14,12 @@ from pcsx.protocol import GetStatus
 from pcsx.readiness.watchdogs import check_watchdog
 from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.run import Run
+lazy from pcsx.cib.properties.cluster_options import cluster_options
+lazy from pcsx.shell.procedures.watchdogs import (
+    disable_fencing,
+    enable_watchdog_fencing,
+    read_hardware,
+)
 
 _SEARCHES: Final = {
     "watchdog": WatchdogSearch.HARDWARE,
@@ -35,8 +39,6 @@ def requested_search(run: Run) -> WatchdogSearch:
 
 def current_method(run: Run) -> str:
     """Return the value of `--fencing` that describes the cluster, or "" if there is none."""
-    from pcsx.cib.properties.cluster_options import cluster_options
-
     run.reread()
     options = cluster_options(run.cib())
     if not options.fencing_enabled:
@@ -48,8 +50,6 @@ def current_method(run: Run) -> str:
 
 def apply_fencing(run: Run) -> None:
     """Configure the running cluster as `--fencing` says."""
-    from pcsx.shell.procedures.watchdogs import disable_fencing, enable_watchdog_fencing
-
     current = current_method(run)
     if search := requested_search(run):
         enable_watchdog_fencing(run, search)
@@ -62,8 +62,6 @@ def enable_default_fencing(run: Run) -> None:
 
     A BMC loses power with its server, so without them that failure would never be recovered.
     """
-    from pcsx.shell.procedures.watchdogs import enable_watchdog_fencing, read_hardware
-
     try:
         nodes = run.source.call(GetStatus())["nodes"]
         machines = read_hardware(run, nodes).values()
@@ -82,8 +80,6 @@ def _can_arm(machines: Collection[FencingHardware], search: WatchdogSearch) -> b
 
 def print_choices(run: Run) -> None:
     """Say what a new cluster still needs in order to fail over."""
-    from pcsx.shell.procedures.watchdogs import read_hardware
-
     with suppress(PcsxError):  # the setup has succeeded, with or without this advice
         nodes = run.source.call(GetStatus())["nodes"]
         has_fencing = current_method(run) or run.option("cloud")

@@ -3,21 +3,33 @@
 For replacing a running Pacemaker, see `from_pacemaker.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import asdict
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from pcsx.change.intent import Intent, Origin
 from pcsx.errors import Finding, NoCluster
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
-
-if TYPE_CHECKING:
-    from pcsx.cib.document import Cib
-    from pcsx.cib.pacemaker.takeover import TakeoverRow
+lazy from pcsx.cib.document import Cib
+lazy from pcsx.cib.nodes.members import members_of
+lazy from pcsx.cib.pacemaker import takeover
+lazy from pcsx.cib.pacemaker.takeover import CHANGED, KEPT, UNSUPPORTED, TakeoverRow
+lazy from pcsx.cib.sections import with_configuration
+lazy from pcsx.cib.validation.unsupported_agents import is_sbd_device, unusable_devices
+lazy from pcsx.common.fence_kinds import is_plugin
+lazy from pcsx.protocol import GetStatus, NodeInfo, QuorumInfo
+lazy from pcsx.shell.agents.lookup import Agents
+lazy from pcsx.shell.foreign.corosync_nodes import nodes_of, read_corosync_conf
+lazy from pcsx.shell.foreign.corosync_token import (
+    TOKEN_KEYS,
+    carry_over_timeout,
+    file_timeout_ms,
+    format_timeout,
+)
+lazy from pcsx.shell.sources.file import FileSource
+lazy from pcsx.shell.takeover import fencing
 
 # For each key of corosync.conf, what replaces it in pcsx; "" if there is nothing to report.
 _TOTEM: Final = {
@@ -68,12 +80,6 @@ def take_over(run: Run, words: list[str]) -> None:
     Example: only show the summary
         pcsx --dry-run cluster import --corosync_conf /etc/corosync/corosync.conf cib.xml
     """
-    from pcsx.cib.nodes.members import members_of
-    from pcsx.cib.pacemaker import takeover
-    from pcsx.shell.foreign.corosync_nodes import read_corosync_conf
-    from pcsx.shell.foreign.corosync_token import carry_over_timeout, file_timeout_ms
-    from pcsx.shell.sources.file import FileSource
-
     converted, rows = takeover.take_over(FileSource(words[0]).written())
     setup_command = ""
     if run.option("corosync_conf"):
@@ -114,15 +120,11 @@ def _require_cluster(run: Run, path: str) -> None:
 
 def _other_managers(run: Run) -> list[Finding]:
     """Return a finding for each other cluster manager that is still running here."""
-    from pcsx.protocol import NodeInfo
-
     info = run.source.call(NodeInfo(managers=True))
     return [Finding.from_json(entry) for entry in info.get("managers", ())]
 
 
 def _commit(run: Run, converted: Cib) -> None:
-    from pcsx.cib.sections import with_configuration
-
     if run.file is not None and not Path(run.file).exists():
         run.mark_changed()
         run.write_file(run.file, converted.to_bytes())
@@ -135,9 +137,6 @@ def _lost_protection(
     run: Run, converted: Cib, rows: list[TakeoverRow], installed: set[str]
 ) -> list[Finding]:
     """Return an error for each fence device, SBD or quorum device that would stop working."""
-    from pcsx.protocol import GetStatus, QuorumInfo
-    from pcsx.shell.takeover import fencing
-
     lost = list(fencing.lost_devices(converted, installed if run.is_live else None))
     lost += fencing.missing_readers(converted, run.cib() if run.is_live else None)
     sbd = list(fencing.imported_sbd(converted))
@@ -154,17 +153,11 @@ def _lost_protection(
 
 def installed_agents(run: Run) -> set[str]:
     """Return the full names of the agents on this node."""
-    from pcsx.shell.agents.lookup import Agents
-
     return {str(name) for name in Agents(run).names()}
 
 
 def missing_agents(converted: Cib, installed: set[str]) -> list[TakeoverRow]:
     """Return a row for each agent that could run here, but is not *installed*."""
-    from pcsx.cib.pacemaker.takeover import KEPT, UNSUPPORTED, TakeoverRow
-    from pcsx.cib.validation.unsupported_agents import is_sbd_device, unusable_devices
-    from pcsx.common.fence_kinds import is_plugin
-
     rows = []
     unusable = unusable_devices(converted)
     for element in converted.tree.iter("primitive", "template"):
@@ -195,10 +188,6 @@ def ring_rows(path: str, names: Mapping[str, str]) -> tuple[list[TakeoverRow], s
 
     *names* maps Pacemaker's node ids to names.
     """
-    from pcsx.cib.pacemaker.takeover import CHANGED, UNSUPPORTED, TakeoverRow
-    from pcsx.shell.foreign.corosync_nodes import nodes_of, read_corosync_conf
-    from pcsx.shell.foreign.corosync_token import TOKEN_KEYS, file_timeout_ms, format_timeout
-
     root = read_corosync_conf(path)
     rows: list[TakeoverRow] = []
     sections = {section.name: section for section in root.inside}

@@ -1,17 +1,12 @@
 """`pcsx cluster token list` and `revoke`; their help text is that of `members.token`."""
 
-from __future__ import annotations
-
 import time
-from typing import TYPE_CHECKING
 
 from pcsx.errors import Failed
 from pcsx.protocol import TokenList, TokenRevoke
 from pcsx.shell.core import args
-
-if TYPE_CHECKING:
-    from pcsx.client import Client
-    from pcsx.shell.core.run import Run
+lazy from pcsx.client import Client
+lazy from pcsx.shell.core.run import Run
 
 
 def show(run: Run, client: Client, words: list[str]) -> None:

@@ -1,7 +1,5 @@
 """`constraint colocation`: resources that run on the same node, or never on the same node."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from pcsx.change.intent import Intent
@@ -11,6 +9,7 @@ from pcsx.shell.core import args
 from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
+lazy from pcsx.shell.output.constraints import show_kind
 
 
 def register(level: CommandGroup) -> None:
@@ -41,8 +40,6 @@ def config(run: Run, words: list[str]) -> None:
     Example:
         pcsx constraint colocation config --full
     """
-    from pcsx.shell.output.constraints import show_kind
-
     show_kind(run, "rsc_colocation")
 
 

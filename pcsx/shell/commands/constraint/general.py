@@ -1,7 +1,5 @@
 """`constraint config`, `delete`, `ref` and `rule`."""
 
-from __future__ import annotations
-
 from pcsx.change.intent import Intent
 from pcsx.cib.changes.equivalence import repeats_sibling
 from pcsx.cib.document import Cib
@@ -10,6 +8,7 @@ from pcsx.cib.edit.tree import configuration
 from pcsx.shell.commands.constraint.location import rule_words
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
+lazy from pcsx.shell.output.constraints import show_constraints
 
 SHOW_OPTIONS = {
     "full": "Also show ids.",
@@ -39,8 +38,6 @@ def config(run: Run, words: list[str]) -> None:
     Example:
         pcsx constraint config --full
     """
-    from pcsx.shell.output.constraints import show_constraints
-
     show_constraints(run)
 
 

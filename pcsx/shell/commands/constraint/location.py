@@ -1,7 +1,5 @@
 """`constraint location`: the nodes that a resource prefers or avoids."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Sequence
 from functools import reduce
@@ -16,6 +14,7 @@ from pcsx.shell.core import args
 from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
+lazy from pcsx.shell.output.constraints import show_locations
 
 RULE_OPTIONS: Final = ("role", "score", "score-attribute")
 RULE_ROLES: Final = ("Master", "Promoted", "Slave", "Unpromoted")
@@ -72,8 +71,6 @@ def config(run: Run, words: list[str]) -> None:
     Example:
         pcsx constraint location config nodes n1
     """
-    from pcsx.shell.output.constraints import show_locations
-
     show_locations(run, by_node=words[:1] == ["nodes"], only=words[1:])
 
 

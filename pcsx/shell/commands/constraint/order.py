@@ -1,7 +1,5 @@
 """`constraint order`: the order in which resources start, stop or change their role."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 
@@ -10,6 +8,7 @@ from pcsx.cib.edit import constraints, sets
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
+lazy from pcsx.shell.output.constraints import show_kind
 
 ACTIONS: Final = ("start", "promote", "stop", "demote")
 
@@ -54,8 +53,6 @@ def config(run: Run, words: list[str]) -> None:
     Example:
         pcsx constraint order config --full
     """
-    from pcsx.shell.output.constraints import show_kind
-
     show_kind(run, "rsc_order")
 
 

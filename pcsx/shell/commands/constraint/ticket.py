@@ -1,13 +1,12 @@
 """`constraint ticket`: resources that run only at the site that has a ticket."""
 
-from __future__ import annotations
-
 from pcsx.change.intent import Intent
 from pcsx.cib.edit import constraints, operations, sets
 from pcsx.shell.commands.constraint.order import set_words
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
+lazy from pcsx.shell.output.constraints import show_kind
 
 
 def register(level: CommandGroup) -> None:
@@ -36,8 +35,6 @@ def config(run: Run, words: list[str]) -> None:
     Example:
         pcsx constraint ticket config --full
     """
-    from pcsx.shell.output.constraints import show_kind
-
     show_kind(run, "rsc_ticket")
 
 

@@ -1,7 +1,5 @@
 """`resource standards`, `providers`, `agents`, `list` and `describe`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
@@ -13,6 +11,7 @@ from pcsx.errors import Failed, PcsxError, Refused
 from pcsx.shell.agents.lookup import APP_HINT, Agents
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
+lazy from pcsx.cib.properties.options import FENCING
 
 
 def register(level: CommandGroup) -> None:
@@ -226,8 +225,6 @@ def _device_parameters(parameters: Sequence[Parameter]) -> Iterator[Parameter]:
 
 
 def _common_fence_parameters(*, full: bool) -> Iterator[Parameter]:
-    from pcsx.cib.properties.options import FENCING
-
     for option in FENCING.values():
         is_common = not option.name.endswith(("_action", "_timeout", "_retries", "_argument"))
         if option.name.startswith("pcmk_") and (full or is_common):

@@ -1,7 +1,5 @@
 """`resource bundle create`, `reset` and `update`."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from pcsx.change.intent import Intent

@@ -1,7 +1,5 @@
 """`resource check`: health checks of a service by HTTP, TCP or a command, and network checks."""
 
-from __future__ import annotations
-
 from dataclasses import asdict
 from datetime import UTC, datetime
 from typing import Final
@@ -15,6 +13,12 @@ from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 from pcsx.text.redact import masked
+lazy from pcsx.pe.read.working_set import working_set
+lazy from pcsx.pe.recovery.virtual_machines import REBOOT_TIME, reboot_time_ms
+lazy from pcsx.protocol import GetStatus
+lazy from pcsx.shell.change.idempotence import require_update
+lazy from pcsx.shell.nodes.checks import try_checks, try_each
+lazy from pcsx.status.check_status import check_objects
 
 _GUEST_REBOOT_MS: Final = 60_000
 """A health check of a virtual machine should tolerate a reboot of at least this length."""
@@ -119,8 +123,6 @@ def _parse_check(run: Run, words: list[str]) -> Check:
 
 def _require_update(run: Run, existing: ConfiguredCheck, check: Check) -> None:
     """Raise unless the user asked to change the options of the *existing* check."""
-    from pcsx.shell.change.idempotence import require_update
-
     if not run.flag("idempotent"):
         text = f"{existing.resource} already has the check {check.label}, with different options"
         raise Refused([Finding.error("check-exists", existing.resource, text)])
@@ -131,8 +133,6 @@ def _require_update(run: Run, existing: ConfiguredCheck, check: Check) -> None:
 
 def _warn_of_guest_reboots(run: Run, added: ConfiguredCheck) -> None:
     """Warn if the check would take a reboot from inside a virtual machine for a failure."""
-    from pcsx.pe.recovery.virtual_machines import REBOOT_TIME, reboot_time_ms
-
     id = added.resource
     check = added.check
     if check.is_of_network or check.is_warning_only:
@@ -151,8 +151,6 @@ def _warn_of_guest_reboots(run: Run, added: ConfiguredCheck) -> None:
 
 def _warn_if_failing(run: Run, added: ConfiguredCheck) -> None:
     """Run a new check once, so that a typo in it is noticed at once."""
-    from pcsx.shell.nodes.checks import try_each
-
     id = added.resource
     check = added.check
 
@@ -169,8 +167,6 @@ def _warn_if_failing(run: Run, added: ConfiguredCheck) -> None:
 
 def _unproven_checks(run: Run) -> list[str]:
     """Return the keys of the checks that have not passed since they were added or changed."""
-    from pcsx.protocol import GetStatus
-
     if not run.is_live:
         return []
     return run.source.call(GetStatus())["cluster"].get("unproven_checks", [])
@@ -249,9 +245,6 @@ def show(run: Run, words: list[str]) -> None:
     Example:
         pcsx resource check list web
     """
-    from pcsx.pe.read.working_set import working_set
-    from pcsx.status.check_status import check_objects
-
     if words:
         read.require_resource(run.cib(), words[0])
 
@@ -285,8 +278,6 @@ def run_once(run: Run, words: list[str]) -> None:
     Example:
         pcsx resource check run web
     """
-    from pcsx.shell.nodes.checks import try_checks
-
     run.live_only("it queries the nodes")
     id = words[0]
     options = args.pairs(words[1:])

@@ -1,13 +1,12 @@
 """`resource confirm-stopped`, which ends a hold of the ownership record."""
 
-from __future__ import annotations
-
 import sys
 
 from pcsx.errors import Failed
 from pcsx.shell.base.asking import yes
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
+lazy from pcsx.protocol import ConfirmStopped
 
 
 def register(level: CommandGroup) -> None:
@@ -26,8 +25,6 @@ def confirm_stopped(run: Run, words: list[str]) -> None:
     Example:
         pcsx resource confirm-stopped nginx n3 --force
     """
-    from pcsx.protocol import ConfirmStopped
-
     run.live_only("it applies to the running cluster")
     resource, node = words
     warning = f"If {resource} is still running on {node}, it will run twice and can corrupt data."

@@ -1,17 +1,14 @@
 """`resource copy-config`, which has the nodes install a service's files at once."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
-from typing import TYPE_CHECKING, Final, TypedDict
+from typing import Final, TypedDict
 
 from pcsx.errors import Finding
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 from pcsx.text.listing import listed
-
-if TYPE_CHECKING:
-    from pcsx.shell.nodes.followed_files import FollowedFiles
+lazy from pcsx.cib.edit import read
+lazy from pcsx.shell.nodes.followed_files import FollowedFiles
 
 _CODE: Final = "config-not-copied"
 
@@ -53,9 +50,6 @@ def copy_config(run: Run, words: list[str]) -> None:
     Example:
         pcsx resource copy-config shop --dry-run
     """
-    from pcsx.cib.edit import read
-    from pcsx.shell.nodes.followed_files import FollowedFiles
-
     run.live_only("the files are on the nodes")
     id, *targets = words
     source = run.option("from", "")

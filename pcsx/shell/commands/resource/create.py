@@ -1,7 +1,5 @@
 """`resource create` and `resource delete`."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
@@ -24,6 +22,7 @@ from pcsx.shell.core import args
 from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import IGNORED, CommandGroup
+lazy from pcsx.shell.agents.runs import validate
 
 KEYWORDS: Final = ("op", "meta", "clone", "promotable", "bundle")
 
@@ -268,7 +267,6 @@ def validate_with_agent(
     """With --agent-validation, let the agent validate *params* on this machine."""
     if not run.flag("agent-validation"):
         return
-    from pcsx.shell.agents.runs import validate
 
     if metadata is None or not metadata.has_action("validate-all"):
         raise wrong_words(

@@ -1,7 +1,5 @@
 """`resource debug-start` and its siblings, `validate` and `agent validate`: run agents manually."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 
@@ -14,6 +12,16 @@ from pcsx.shell.core import args
 from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
+lazy from pcsx.agents.outcome import RC_TEXT
+lazy from pcsx.agents.types import OperationStatus
+lazy from pcsx.change.rules.parameters import check_new_parameters
+lazy from pcsx.cib.edit import read
+lazy from pcsx.cib.evaluate import duration_ms_of
+lazy from pcsx.pe.read.parameters import params_of
+lazy from pcsx.protocol import NodeInfo, RunAgent
+lazy from pcsx.shell.agents.lookup import Agents
+lazy from pcsx.shell.agents.runs import validate as validate_on_node
+lazy from pcsx.shell.output.running import read_now
 
 TASKS: Final = ("start", "stop", "promote", "demote", "monitor")
 ACTIVATING_TASKS: Final = frozenset(("start", "promote"))
@@ -54,8 +62,6 @@ def _make_debug_command(task: str) -> Callable[[Run, list[str]], None]:
 
 
 def _run_manually(run: Run, words: list[str], task: str) -> None:
-    from pcsx.protocol import RunAgent
-
     run.live_only("it runs an agent on a node")
     names, options = args.leading_and_pairs(words)
     if len(names) != 1 or set(options) - {"node"}:
@@ -89,8 +95,6 @@ def _run_manually(run: Run, words: list[str], task: str) -> None:
 
 
 def _local_node(run: Run) -> str:
-    from pcsx.protocol import NodeInfo
-
     return str(run.source.call(NodeInfo()).get("name", ""))
 
 
@@ -116,9 +120,6 @@ def _print_result(run: Run, what: str, task: str, answer: AgentReply) -> None:
 
 
 def _describe_exit(answer: AgentReply) -> str:
-    from pcsx.agents.outcome import RC_TEXT
-    from pcsx.agents.types import OperationStatus
-
     if answer["status"] == OperationStatus.TIMEOUT:
         return "timed out"
     rc = int(answer["rc"])
@@ -129,11 +130,6 @@ def _agent_call_settings(
     run: Run, id: str, task: str
 ) -> tuple[AgentName, tuple[tuple[str, str], ...], tuple[tuple[str, str], ...], int]:
     """Return the agent of the primitive *id*, its parameters, meta attributes and timeout."""
-    from pcsx.cib.edit import read
-    from pcsx.cib.evaluate import duration_ms_of
-    from pcsx.pe.read.parameters import params_of
-    from pcsx.shell.output.running import read_now
-
     read.require_resource(run.cib(), id)
     work = read_now(run.cib())
     resource = work.by_id.get(id) or next(iter(work.by_base_id.get(id, ())), None)
@@ -169,10 +165,6 @@ def validate_agent(run: Run, words: list[str]) -> None:
     Example:
         pcsx resource agent validate ocf:heartbeat:IPaddr2 ip=192.0.2.9 cidr_netmask=24
     """
-    from pcsx.change.rules.parameters import check_new_parameters
-    from pcsx.shell.agents.lookup import Agents
-    from pcsx.shell.agents.runs import validate
-
     names, options = args.leading_and_pairs(words)
     if len(names) != 1:
         raise args.misused(run.usage)
@@ -193,4 +185,4 @@ def validate_agent(run: Run, words: list[str]) -> None:
 
     if node:
         run.live_only("it runs an agent on another node")
-    _print_result(run, str(name), "validate-all", validate(run, name, options, node))
+    _print_result(run, str(name), "validate-all", validate_on_node(run, name, options, node))

@@ -3,8 +3,6 @@
 Both have the same subcommands, so each is built by a function that takes the kind of defaults.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.change.intent import Intent
@@ -15,6 +13,7 @@ from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup, VerbBody
 from pcsx.values import parse_score
+lazy from pcsx.shell.output.defaults import show_defaults
 
 OVERRIDDEN: Final = (
     "Defaults do not apply to resources which override them with their own defined values"
@@ -81,7 +80,6 @@ def _show_command(kind: str) -> VerbBody:
         if words:
             _set_defaults(run, kind, words)
             return
-        from pcsx.shell.output.defaults import show_defaults
 
         show_defaults(run, kind)
 

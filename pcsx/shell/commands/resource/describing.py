@@ -1,7 +1,5 @@
 """`description`: descriptions of resources, fence devices and all other elements."""
 
-from __future__ import annotations
-
 from pcsx.agents.invoke import NO_SECRET_COPIES
 from pcsx.change.intent import Intent
 from pcsx.cib.edit import descriptions

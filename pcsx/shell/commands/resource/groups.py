@@ -1,7 +1,5 @@
 """`resource group`, `ungroup`, `clone`, `promotable` and `unclone`."""
 
-from __future__ import annotations
-
 from pcsx.agents.names import parse_agent
 from pcsx.change.intent import Intent
 from pcsx.cib.edit import clones, groups, read
@@ -12,6 +10,7 @@ from pcsx.shell.core import args
 from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
+lazy from pcsx.shell.change.idempotence import require_update
 
 
 def register(level: CommandGroup) -> None:
@@ -71,7 +70,6 @@ def add(run: Run, words: list[str]) -> None:
         return
 
     # With --idempotent, existing members keep their order unless --update is given.
-    from pcsx.shell.change.idempotence import require_update
 
     ordered = with_order(run.cib(), group, [id for id in ids if id in members])
     require_update(run, group, run.cib(), ordered)

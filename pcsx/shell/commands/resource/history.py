@@ -1,9 +1,9 @@
 """`resource failcount` and `timing`: failures and durations of operations."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from operator import itemgetter
+
+lazy from tabulate import tabulate
 
 from pcsx.change.intent import Intent
 from pcsx.cib.edit import read
@@ -15,6 +15,8 @@ from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 from pcsx.shell.output.fail_counts import failures
 from pcsx.values import add_scores, parse_score, score_text
+lazy from pcsx.protocol import Cleanup, Diary, GetStatus
+lazy from pcsx.shell.nodes.transient import set_transient
 
 FAILCOUNT = "[ID] [node=NODE] [operation=OPERATION [interval=INTERVAL]]"
 
@@ -103,8 +105,6 @@ def reset(run: Run, words: list[str]) -> None:
     Example:
         pcsx resource failcount reset web node=n1 operation=monitor interval=10s
     """
-    from pcsx.protocol import Cleanup
-
     run.live_only("it changes the cluster's operation history")
     id, options = parse_filters(run, words, "node", "operation", "interval")
     request = Cleanup(
@@ -123,8 +123,6 @@ def set_count(run: Run, words: list[str]) -> None:
     Example: record two failures of the 10 s monitor
         pcsx resource failcount set web n1 2 monitor 10s
     """
-    from pcsx.shell.nodes.transient import set_transient
-
     run.live_only("it changes the cluster's operation history")
     id, node, count, *operation = words
     if not count.isdecimal() and count != "INFINITY":
@@ -153,8 +151,6 @@ def set_count(run: Run, words: list[str]) -> None:
 
 def diaries(run: Run, resource: str, node: str = "") -> Iterator[DiaryReply]:
     """Yield the operation records (`Diary` in the protocol) of each online node, or of *node*."""
-    from pcsx.protocol import Diary, GetStatus
-
     names = [node] if node else []
     if not names:
         known = run.source.call(GetStatus())["nodes"]
@@ -197,7 +193,6 @@ def timing(run: Run, words: list[str]) -> None:
     if not timings:
         run.print("No operations have run yet.")
         return
-    from tabulate import tabulate
 
     rows = [
         [

@@ -1,7 +1,5 @@
 """`resource move`, `move-with-constraint`, `ban` and `clear`, which use location constraints."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import nullcontext
 from datetime import UTC, datetime
@@ -22,6 +20,20 @@ from pcsx.shell.core.words import IGNORED, CommandGroup
 from pcsx.shell.pacemaker.dialect import has_old_pcs, previewed_tool
 from pcsx.shell.procedures import migrations
 from pcsx.text.released_texts import move_remark
+lazy from pcsx.change.impact.planner import PlannedOperation
+lazy from pcsx.shell.change.outage_guard import guard_operation
+lazy from pcsx.shell.change.waiting import require_members
+lazy from pcsx.shell.foreign.crm_words import translate_move_arguments
+lazy from pcsx.shell.output.running import (
+    active_nodes,
+    nodes_of,
+    primitives_of,
+    promoted_on,
+    read_now,
+)
+lazy from pcsx.shell.preview.placement import check_alone, check_move, require_data_on
+lazy from pcsx.shell.procedures.rollback import verified
+lazy from pcsx.shell.services.databases.switchover import check_switchover
 
 
 def register(level: CommandGroup) -> None:
@@ -82,9 +94,6 @@ def move(run: Run, words: list[str]) -> None:
     Example:
         pcsx resource move web n2
     """
-    from pcsx.shell.change.waiting import require_members
-    from pcsx.shell.procedures.rollback import verified
-
     tool = previewed_tool(run)
     if crm_words := _read_crm_preview(run, words):
         _move_like_crm(run, crm_words)
@@ -117,8 +126,6 @@ def move(run: Run, words: list[str]) -> None:
     # pcs also refuses a move to any other node if the resource would come back.
     is_checked = (node or tool) and not run.force
     if is_checked and read.require_resource(run.cib(), id) in ("primitive", "group"):
-        from pcsx.shell.preview.placement import check_move
-
         check_move(
             migrations.as_if_retried(run.cib(), stuck),
             id,
@@ -128,8 +135,6 @@ def move(run: Run, words: list[str]) -> None:
             wall=datetime.now(UTC),
         )
     elif is_checked and node and _role(run) == "Promoted":
-        from pcsx.shell.preview.placement import require_data_on
-
         require_data_on(run.cib(), id, node, datetime.now(UTC))
     _guard_move(run, add_constraint, node)
 
@@ -206,7 +211,6 @@ def _read_crm_preview(run: Run, words: list[str]) -> list[str] | None:
     tool = previewed_tool(run)
     if tool is None:
         return None
-    from pcsx.shell.foreign.crm_words import translate_move_arguments
 
     # Words that only one of the tools knows outweigh the guess at the cluster's tool.
     rest = translate_move_arguments(words[1:])
@@ -254,15 +258,11 @@ def _move_like_crm(run: Run, words: list[str]) -> None:
 
 def _crm_sources(run: Run, id: str) -> list[str]:
     """Return the nodes that crm moves *id* from: where it is promoted, or else is running."""
-    from pcsx.shell.output.running import promoted_on
-
     nodes = _current_nodes(run, id)
     return promoted_on(run.cib(), id) or nodes
 
 
 def _commit_lasting_move(run: Run, id: str, node: str, edit: Callable[[Cib], Cib]) -> None:
-    from pcsx.shell.procedures.rollback import verified
-
     _guard_move(run, edit, node)
     with verified(run) if run.wait_s else nullcontext():
         run.change(edit, guarded=False)
@@ -341,9 +341,6 @@ def clear(run: Run, words: list[str]) -> None:
 def _guard_move(run: Run, edit: Callable[[Cib], Cib], node: str) -> None:
     """Guard the move to *node*, or to any other, by the state that its constraint brings about."""
     if run.is_live:
-        from pcsx.change.impact.planner import PlannedOperation
-        from pcsx.shell.change.outage_guard import guard_operation
-
         guard_operation(run, PlannedOperation(edit(run.cib())), target=node, evacuates=not node)
 
 
@@ -369,8 +366,6 @@ def _make_move_edit(
         raise Failed("cannot move cloned resources", f"pcsx resource ban {id} {node or 'NODE'}")
     current_node = "" if node else _single_node(run, id)
     if node and role == "Promoted" and run.is_live and not run.force:
-        from pcsx.shell.services.databases.switchover import check_switchover
-
         check_switchover(run, id, node)
 
     def edit(base: Cib) -> Cib:
@@ -379,24 +374,18 @@ def _make_move_edit(
         return moves.ban(base, id, current_node, role=role, until=until, temporary=temporary)
 
     if run.flag("strict"):
-        from pcsx.shell.preview.placement import check_alone
-
         check_alone(run.cib(), id, there=edit, wall=datetime.now(UTC))
     return edit
 
 
 def _current_nodes(run: Run, id: str) -> list[str]:
     """Return the nodes where *id* is running; with --promoted, where it is promoted."""
-    from pcsx.shell.output.running import nodes_of, promoted_on
-
     run.reread()
     return promoted_on(run.cib(), id) if _role(run) == "Promoted" else nodes_of(run.cib(), id)
 
 
 def _is_in_doubt(run: Run, id: str, node: str) -> bool:
     """Return whether *id* has failed on *node*, or is being started, promoted or stopped there."""
-    from pcsx.shell.output.running import active_nodes, primitives_of, read_now
-
     return any(
         primitive.failed or primitive.pending_task in ("start", "promote", "stop")
         for primitive in primitives_of(read_now(run.cib()), id)
@@ -406,8 +395,6 @@ def _is_in_doubt(run: Run, id: str, node: str) -> bool:
 
 def _require_finished(run: Run, id: str) -> None:
     """Fail if *id* has failed, or is between two nodes because one was lost as it migrated."""
-    from pcsx.shell.output.running import active_nodes, primitives_of, read_now
-
     for primitive in primitives_of(read_now(run.cib()), id):
         if len(nodes := active_nodes([primitive])) > 1:
             text = f"'{id}' has not finished moving; it might be running on {' or '.join(nodes)}"

@@ -1,7 +1,5 @@
 """`resource op`: add and delete operations, and set their defaults."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 
@@ -16,6 +14,7 @@ from pcsx.shell.commands.resource.update import validate_operation_names
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
+lazy from pcsx.shell.change.idempotence import require_update
 
 
 def register(level: CommandGroup) -> None:
@@ -54,7 +53,6 @@ def add(run: Run, words: list[str]) -> None:
     except Refused as error:
         if not run.flag("idempotent") or error.findings[0].code != "operation-twice":
             raise
-        from pcsx.shell.change.idempotence import require_update
 
         updated = resources.update(run.cib(), words[0], instance={}, meta={}, ops=[operation])
         require_update(run, words[0], run.cib(), updated)

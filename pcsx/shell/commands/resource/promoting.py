@@ -1,7 +1,5 @@
 """`resource promote` and `demote`: crm's commands that set the role of a promotable clone."""
 
-from __future__ import annotations
-
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import read, resources
 from pcsx.cib.properties.attributes import is_promotable, outermost

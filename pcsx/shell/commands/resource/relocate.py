@@ -4,8 +4,6 @@ A simulation without stickiness shows what would move. Temporary constraints the
 resources.
 """
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 from pcsx.change.intent import Intent
@@ -17,6 +15,11 @@ from pcsx.shell.change.temporary import temporary_change
 from pcsx.shell.context import WAIT_S
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
+lazy from pcsx.change.impact.planner import PlannedOperation
+lazy from pcsx.shell.change.outage_guard import guard_operation
+lazy from pcsx.shell.output.running import nodes_of
+lazy from pcsx.shell.preview.placement import settled
+lazy from pcsx.shell.procedures.rollback import verified
 
 PREFIX = "pcs-relocate-"
 
@@ -37,9 +40,6 @@ def register(level: CommandGroup) -> None:
 
 def planned_moves(cib: Cib, ids: list[str]) -> dict[str, tuple[str, str]]:
     """Return the source and target node of each resource that would move without stickiness."""
-    from pcsx.shell.output.running import nodes_of
-    from pcsx.shell.preview.placement import settled
-
     for id in ids:
         read.require_resource(cib, id)
     top_level = [
@@ -92,8 +92,6 @@ def relocate_now(run: Run, words: list[str]) -> None:
     Example:
         pcsx resource relocate run
     """
-    from pcsx.shell.procedures.rollback import verified
-
     relocations = planned_moves(run.cib(), words)
     _print(run, relocations)
 
@@ -103,9 +101,6 @@ def relocate_now(run: Run, words: list[str]) -> None:
         return base
 
     if relocations and run.is_live:
-        from pcsx.change.impact.planner import PlannedOperation
-        from pcsx.shell.change.outage_guard import guard_operation
-
         guard_operation(run, PlannedOperation(add_constraints(run.cib())))
     if run.flag("dry-run") or not relocations:
         run.mark_changed_if(bool(relocations))

@@ -1,7 +1,5 @@
 """`resource restart`: stop a resource, start it again, and wait for it."""
 
-from __future__ import annotations
-
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import moves, read, resources
 from pcsx.errors import Failed
@@ -10,6 +8,14 @@ from pcsx.shell.change.temporary import STOPPED, temporary_change
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
+lazy from pcsx.change.impact.planner import PlannedOperation
+lazy from pcsx.shell.change.outage_guard import guard_operation
+lazy from pcsx.shell.change.waiting import require_members
+lazy from pcsx.shell.output.running import primitives_of, read_now
+lazy from pcsx.shell.procedures.health import ServiceWatch
+lazy from pcsx.shell.procedures.leaving import reporting_fencings
+lazy from pcsx.shell.procedures.rollback import is_verified
+lazy from pcsx.shell.procedures.session import ProcedureSession
 
 LIMIT_S = 3600.0
 
@@ -55,12 +61,6 @@ def restart(run: Run, words: list[str]) -> None:
 
 def _restart_resource(run: Run, id: str, node: str) -> None:
     """Stop *id* and let it start again. With *node*, restart only its instance there."""
-    from pcsx.shell.change.waiting import require_members
-    from pcsx.shell.procedures.health import ServiceWatch
-    from pcsx.shell.procedures.leaving import reporting_fencings
-    from pcsx.shell.procedures.rollback import is_verified
-    from pcsx.shell.procedures.session import ProcedureSession
-
     on_node = f" on {node}" if node else ""
     before = nodes_running(run, id)
     if not before:  # it may be in the middle of a move
@@ -112,10 +112,6 @@ def _includes(running_on: list[str], node: str) -> bool:
 
 def _guard_restart(run: Run, id: str, node: str, stopped: Cib) -> None:
     """Refuse a restart that cannot succeed. *stopped* is the configuration that stops *id*."""
-    from pcsx.change.impact.planner import PlannedOperation
-    from pcsx.shell.change.outage_guard import guard_operation
-    from pcsx.shell.output.running import primitives_of, read_now
-
     instances = (
         (rsc.base_id, host.name)
         for rsc in primitives_of(read_now(run.cib()), id)

@@ -1,7 +1,5 @@
 """`resource config` and `resource status`."""
 
-from __future__ import annotations
-
 from dataclasses import asdict
 
 from pcsx.change.intent import Intent
@@ -9,6 +7,9 @@ from pcsx.cib.edit import read
 from pcsx.errors import Failed, unknown
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import IGNORED, CommandGroup
+lazy from pcsx.cib.resources.relations import relations as relations_of
+lazy from pcsx.shell.output.resource_status import show_running
+lazy from pcsx.shell.output.resources import show_resources
 
 
 def register(level: CommandGroup) -> None:
@@ -45,8 +46,6 @@ def config(run: Run, words: list[str]) -> None:
     Example:
         pcsx resource config web --output-format=cmd
     """
-    from pcsx.shell.output.resources import show_resources
-
     show_resources(run, words, stonith=False)
 
 
@@ -57,8 +56,6 @@ def status(run: Run, words: list[str]) -> None:
     Example:
         pcsx resource status web
     """
-    from pcsx.shell.output.resource_status import show_running
-
     show_running(run, words, stonith=False)
 
 
@@ -69,8 +66,6 @@ def relations(run: Run, words: list[str]) -> None:
     Example:
         pcsx resource relations vip
     """
-
-    from pcsx.cib.resources.relations import relations as relations_of
 
     full = run.flag("full")
     seen: dict[str, list[dict[str, object]]] = {}

@@ -1,9 +1,7 @@
 """`resource enable`, `disable`, `manage`, `unmanage`, `cleanup` and `refresh`."""
 
-from __future__ import annotations
-
 from datetime import datetime
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pcsx.change.intent import Intent
 from pcsx.cib.edit import read, resources
@@ -16,10 +14,11 @@ from pcsx.shell.core.words import IGNORED, CommandGroup
 from pcsx.shell.pacemaker.dialect import acts_as_crm
 from pcsx.shell.preview.change import PlanStep, plan, plan_cleanup
 from pcsx.values import parse_duration_ms
-
-if TYPE_CHECKING:
-    from pcsx.cib.document import Cib
-    from pcsx.protocol import Cleanup
+lazy from pcsx.change.impact.planner import ImpactPlanner, NodeFaults, PlannedOperation
+lazy from pcsx.cib.document import Cib
+lazy from pcsx.protocol import Cleanup
+lazy from pcsx.shell.output.running import read_now
+lazy from pcsx.shell.sources.live import fail_counts
 
 CLEANUP: Final = "[ID] [node=NODE] [operation=OPERATION [interval=INTERVAL]]"
 
@@ -176,8 +175,6 @@ def _with_members(cib: Cib, words: list[str]) -> set[str]:
 
 def _require_no_later_outage(run: Run, words: list[str]) -> None:
     """Refuse if another service would stop in a later transition, as after a `ping` clone stops."""
-    from pcsx.change.impact.planner import ImpactPlanner, NodeFaults, PlannedOperation
-
     base = run.cib()
     operation = PlannedOperation(resources.disable(base, words))
     impact = ImpactPlanner(base, operation, datetime.now().astimezone()).plan(NodeFaults())
@@ -301,8 +298,6 @@ def interval_ms_of(options: dict[str, str]) -> int:
 
 
 def _clear_history(run: Run, words: list[str], *, refresh: bool) -> None:
-    from pcsx.protocol import Cleanup
-
     run.live_only("it changes the cluster's operation history", previews=not refresh)
     filters = ("node",) if refresh else ("node", "operation", "interval")
     id, options = parse_filters(run, words, *filters)
@@ -347,8 +342,6 @@ def _warn_of_forgotten_resources(run: Run, cib: Cib, request: Cleanup) -> None:
     deleted_ids = {history.get("id") for history in histories} - {*read.resource_ids(cib)}
     if not deleted_ids:
         return  # the scheduler is slow to load
-    from pcsx.shell.output.running import read_now
-    from pcsx.shell.sources.live import fail_counts
 
     work = read_now(cib)
     failed = fail_counts(cib)

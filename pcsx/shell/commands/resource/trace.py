@@ -4,8 +4,6 @@ Each node keeps a record, with the agent's output, of operations that were trace
 Failures without such a record are filled in from the cluster's status and event history.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import UTC, datetime
 from typing import Final, NotRequired
@@ -23,6 +21,14 @@ from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 from pcsx.text.typed_json import decode
+lazy from pcsx.agents.outcome import RC_TEXT
+lazy from pcsx.agents.types import OperationStatus
+lazy from pcsx.protocol import FenceHistory, GetStatus
+lazy from pcsx.shell.change.start_faults import start_faults
+lazy from pcsx.shell.commands.stonith.fencing import record_text
+lazy from pcsx.shell.history.recorded_events import read_events, time_of
+lazy from pcsx.shell.output.running import primitive_ids
+lazy from pcsx.status.build import status_object
 
 _LONG_AGO: Final = "1970-01-01T00:00:00+00:00"
 
@@ -99,8 +105,6 @@ def show(run: Run, words: list[str]) -> None:
     Example:
         pcsx resource trace show web start
     """
-    from pcsx.shell.output.running import primitive_ids
-
     run.live_only("it queries the nodes")
     names, options = args.leading_and_pairs(words)
     if not 1 <= len(names) <= 2 or set(options) - {"node"}:
@@ -148,10 +152,6 @@ def operation_records(run: Run, resource: str, node: str = "") -> list[NodeOpera
 
 def show_failures(run: Run, node: str = "") -> None:
     """Show all failed operations, on all nodes or on *node*, and all failed fencing."""
-    from pcsx.protocol import FenceHistory
-    from pcsx.shell.commands.stonith.fencing import record_text
-    from pcsx.status.build import status_object
-
     run.live_only("it queries the nodes")
 
     known = [record for record in operation_records(run, "", node) if not is_traced_success(record)]
@@ -180,8 +180,6 @@ def _with_history_failures(
     run: Run, known: list[NodeOperation], resource: str, node: str
 ) -> list[NodeOperation]:
     """Return *known* and the last failure of each other operation in the event history, sorted."""
-    from pcsx.shell.history.recorded_events import read_events, time_of
-
     failures: dict[tuple[str, str, str], StatusFailure] = {}
     for event in read_events(run, about=resource, kind=EventKind.FAILURE)["events"]:
         if node in ("", event["node"]):
@@ -209,9 +207,6 @@ def add_causes(
     An agent often exits with a misleading code, and discards the service's own error message.
     Return a line for each other fault of the primitives *ids* (None for all), on *node* if given.
     """
-    from pcsx.protocol import GetStatus
-    from pcsx.shell.change.start_faults import start_faults
-
     live = run.source.call(GetStatus())
     faults = start_faults(live, with_invalid=True)
     for record in records:
@@ -270,9 +265,6 @@ def missing_records(
 
 def record_lines(record: NodeOperation) -> list[str]:
     """Return the record of one operation as lines."""
-    from pcsx.agents.outcome import RC_TEXT
-    from pcsx.agents.types import OperationStatus
-
     when = datetime.fromtimestamp(record["wall_s"]).astimezone().strftime("%Y-%m-%d %H:%M:%S")
     if record["task"] == REPORTED:
         return [f"{when} {record['node']}: {record['resource']} check failed: {record['reason']}"]

@@ -1,7 +1,5 @@
 """`resource update`, `meta` and `utilization`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from pcsx.agents.names import parse_agent
@@ -20,6 +18,7 @@ from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 from pcsx.shell.pacemaker.dialect import acts_as_crm
 from pcsx.values import parse_bool
+lazy from pcsx.change.rules.resources import check_operation_names
 
 
 def register(level: CommandGroup) -> None:
@@ -94,8 +93,6 @@ def validate_operation_names(run: Run, id: str, names: list[str]) -> None:
     agent = dict(read.agents_everywhere(run.cib())).get(id) if names else None
     name = parse_agent(agent) if agent is not None else None
     if name is not None and (metadata := Agents(run).metadata(name)) is not None:
-        from pcsx.change.rules.resources import check_operation_names
-
         run.judge(check_operation_names(names, metadata))
 
 

@@ -1,7 +1,5 @@
 """`stonith create`, `update`, `config`, `status`, `list` and `describe`."""
 
-from __future__ import annotations
-
 from pcsx.agents.names import AgentName
 from pcsx.change.intent import Intent
 from pcsx.shell.agents.lookup import Agents
@@ -12,6 +10,8 @@ from pcsx.shell.core import args
 from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import IGNORED, CommandGroup
+lazy from pcsx.shell.output.resource_status import show_running
+lazy from pcsx.shell.output.resources import show_resources
 
 
 def register(level: CommandGroup) -> None:
@@ -122,8 +122,6 @@ def config(run: Run, words: list[str]) -> None:
     Example:
         pcsx stonith config power-n1
     """
-    from pcsx.shell.output.resources import show_resources
-
     show_resources(run, words, stonith=True)
 
 
@@ -134,8 +132,6 @@ def status(run: Run, words: list[str]) -> None:
     Example:
         pcsx stonith status
     """
-    from pcsx.shell.output.resource_status import show_running
-
     show_running(run, words, stonith=True)
 
 

@@ -1,10 +1,8 @@
 """`stonith fence`, `confirm` and `history`."""
 
-from __future__ import annotations
-
 import sys
 from datetime import datetime
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pcsx.change.intent import Intent
 from pcsx.errors import Failed
@@ -13,9 +11,10 @@ from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 from pcsx.shell.nodes import lone_node
 from pcsx.shell.output.dangers import OFF_WARNING
-
-if TYPE_CHECKING:
-    from pcsx.common.status_model import FencingCase
+lazy from pcsx.common.status_model import FencingCase
+lazy from pcsx.protocol import FenceHistory, ForgetFences
+lazy from pcsx.shell.procedures.fencing import fence_node
+lazy from pcsx.status.fencing_status import confirm_advice
 
 
 def register(level: CommandGroup) -> None:
@@ -43,8 +42,6 @@ def fence(run: Run, words: list[str]) -> None:
     Example:
         pcsx stonith fence n2 --off
     """
-    from pcsx.shell.procedures.fencing import fence_node
-
     fence_node(run, words[0])
 
 
@@ -84,9 +81,6 @@ def show(run: Run, words: list[str]) -> None:
     Example:
         pcsx stonith history n2
     """
-    from pcsx.protocol import FenceHistory
-    from pcsx.status.fencing_status import confirm_advice
-
     run.live_only("it queries the cluster")
     answer = run.source.call(FenceHistory(words[0] if words else ""))
     entries = answer["history"]
@@ -110,8 +104,6 @@ def cleanup(run: Run, words: list[str]) -> None:
     Example:
         pcsx stonith history cleanup n2
     """
-    from pcsx.protocol import ForgetFences
-
     run.live_only("it changes the cluster's fencing history")
     answer = run.source.call(ForgetFences(words[0] if words else ""))
     run.give(answer)
@@ -127,8 +119,6 @@ def update(run: Run, words: list[str]) -> None:
     Example:
         pcsx stonith history update
     """
-    from pcsx.protocol import FenceHistory
-
     run.live_only("it queries the cluster")
     count = len(run.source.call(FenceHistory())["history"])
     run.give({"entries": count})

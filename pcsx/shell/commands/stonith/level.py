@@ -1,7 +1,5 @@
 """The `stonith` command group. Some of its subcommands are shared with `resource`."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.shell.core.words import CommandGroup

@@ -1,7 +1,5 @@
 """`stonith level`: the fencing topology, or which devices are tried together and in what order."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace

@@ -4,8 +4,6 @@ With disks, a reader service on each node (`pcsx/sbd`) polls them and feeds the 
 disks, the daemon feeds it.
 """
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Final
@@ -17,6 +15,11 @@ from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import IGNORED, CommandGroup
 from pcsx.shell.foreign import unsupported
+lazy from pcsx.cib.properties.attributes import property_of
+lazy from pcsx.cib.properties.cluster_options import cluster_options
+lazy from pcsx.cib.validation.unsupported_agents import reader_reports, sbd_devices
+lazy from pcsx.protocol import GetStatus
+lazy from pcsx.shell.nodes import sbd_nodes
 
 DEVICES: Final = Path("/sys/class/watchdog")
 _PATH_VARIABLES: Final = {"device": "SBD_DEVICE", "watchdog": "SBD_WATCHDOG_DEV"}
@@ -71,8 +74,6 @@ def enable(run: Run, words: list[str]) -> None:
     Example: enable SBD, before you create a fence_sbd device
         pcsx stonith sbd enable device=/dev/disk/by-id/scsi-sbd1 watchdog=/dev/watchdog
     """
-    from pcsx.shell.nodes import sbd_nodes
-
     if not run.is_live and not any(word.startswith("device=") for word in words):
         raise _no_disks_error()
 
@@ -102,8 +103,6 @@ def _no_disks_error() -> NotSupported:
 
 def _all_nodes(run: Run) -> list[str]:
     """Return the online members; raise if others are offline, unless that is forced."""
-    from pcsx.protocol import GetStatus
-
     run.live_only("it changes settings on the nodes")
     nodes = run.source.call(GetStatus())["nodes"]
     hint = "Start the node first, or run this command again when it is back online."
@@ -146,8 +145,6 @@ def _variables_by_node(words: list[str], nodes: list[str]) -> dict[str, dict[str
 
 
 def _read_stored_variables(nodes: list[str]) -> dict[str, dict[str, str]]:
-    from pcsx.shell.nodes import sbd_nodes
-
     outputs = sbd_nodes.on_nodes("variables", {node: {} for node in nodes})
     return {node: json.loads(outputs[node]) for node in nodes}
 
@@ -161,11 +158,6 @@ def disable(run: Run, words: list[str]) -> None:
     Example:
         pcsx stonith sbd disable
     """
-    from pcsx.cib.properties.attributes import property_of
-    from pcsx.cib.properties.cluster_options import cluster_options
-    from pcsx.cib.validation.unsupported_agents import reader_reports, sbd_devices
-    from pcsx.shell.nodes import sbd_nodes
-
     if run.is_live and any(reader_reports(run.cib()).values()):
         code = "fence-device-unusable"
         run.judge(
@@ -202,9 +194,6 @@ def status(run: Run, words: list[str]) -> None:
     Example:
         pcsx stonith sbd status
     """
-    from pcsx.cib.validation.unsupported_agents import reader_reports, sbd_devices
-    from pcsx.protocol import GetStatus
-
     run.live_only("it queries the nodes")
     answer = run.source.call(GetStatus())
     reports = reader_reports(run.cib())
@@ -238,9 +227,6 @@ def config(run: Run, words: list[str]) -> None:
     Example:
         pcsx stonith sbd config
     """
-    from pcsx.cib.properties.attributes import property_of
-    from pcsx.cib.validation.unsupported_agents import reader_reports
-
     value = property_of(run.cib(), "stonith-watchdog-timeout") or "0"
     run.print(f"stonith-watchdog-timeout={value}")
     nodes = [name for name, report in reader_reports(run.cib()).items() if report and run.is_live]

@@ -1,7 +1,5 @@
 """`stonith sbd device`: initialize SBD disks and write messages to them, using the sbd program."""
 
-from __future__ import annotations
-
 import errno
 import os
 import sys
@@ -15,6 +13,9 @@ from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import UNLISTED, CommandGroup
 from pcsx.shell.foreign import unsupported
 from pcsx.values import parse_count
+lazy from pcsx.sbd.disk import SbdDisk
+lazy from pcsx.sbd.program import run_sbd
+lazy from pcsx.sbd.settings import parse_settings, read_variables
 
 _TIMEOUTS: Final = {
     "watchdog-timeout": "-1",
@@ -53,8 +54,6 @@ def setup(run: Run, words: list[str]) -> None:
     Example:
         pcsx stonith sbd device setup device=/dev/disk/by-id/scsi-sbd1 watchdog-timeout=15
     """
-    from pcsx.sbd.program import run_sbd
-
     run.live_only("it writes to disks")
     disks = [word.removeprefix("device=") for word in words if word.startswith("device=")]
     if not disks:
@@ -93,8 +92,6 @@ def _timeout_options(words: list[str]) -> list[str]:
 
 def _require_unused(run: Run, path: str) -> None:
     """Raise if the disk is mounted or otherwise in use, or if a reader may depend on it."""
-    from pcsx.sbd.disk import SbdDisk
-
     if not Path(path).is_block_device():
         raise Failed(f"{path} is not a block device", "To list the disks, run: lsblk")
 
@@ -128,8 +125,6 @@ def message(run: Run, words: list[str]) -> None:
     Example: with SBD_STARTMODE=clean, allow a fenced node to start again
         pcsx stonith sbd device message /dev/disk/by-id/scsi-sbd1 n1 clear
     """
-    from pcsx.sbd.program import run_sbd
-
     run.live_only("it writes to a disk")
     path, node, text = words
     if text not in _MESSAGES:
@@ -145,9 +140,6 @@ def message(run: Run, words: list[str]) -> None:
 
 def show(run: Run) -> None:
     """Print the slots of this node's disks; with --full, their headers too."""
-    from pcsx.sbd.program import run_sbd
-    from pcsx.sbd.settings import parse_settings, read_variables
-
     try:
         for disk in parse_settings(read_variables()).disks:
             run.print(f"\nMessages list on device '{disk}':")

@@ -1,7 +1,5 @@
 """`stonith update-scsi-devices`: change the disks of a fence device that uses SCSI reservations."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.cib.edit import read, resources

@@ -1,7 +1,5 @@
 """Subcommands of `stonith` that do the same for fence devices as those of `resource`."""
 
-from __future__ import annotations
-
 from pcsx.change.intent import Intent
 from pcsx.shell.commands.resource import create, history, state, update
 from pcsx.shell.core.words import CommandGroup

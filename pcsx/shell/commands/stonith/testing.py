@@ -1,8 +1,8 @@
 """`stonith test` and `verify`: check whether fencing would work, without fencing a node."""
 
-from __future__ import annotations
-
 from typing import Final
+
+lazy from tabulate import tabulate
 
 from pcsx.change.intent import Intent
 from pcsx.cib.edit import read
@@ -14,6 +14,7 @@ from pcsx.shell.commands.stonith import levels
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
+lazy from pcsx.protocol import GetStatus, ProbeDevices
 
 SLOW: Final = 0.5
 """A device that needs more than this fraction of its timeout causes a warning."""
@@ -39,8 +40,6 @@ def test(run: Run, words: list[str]) -> None:
     Example:
         pcsx stonith test
     """
-    from pcsx.protocol import GetStatus, ProbeDevices
-
     run.live_only("it queries the fence devices from each node")
     names, options = args.leading_and_pairs(words)
     if len(names) > 1 or set(options) - {"node"}:
@@ -85,8 +84,6 @@ def test(run: Run, words: list[str]) -> None:
 
 
 def _print_results(run: Run, results: list[tuple[str, DeviceProbe]]) -> None:
-    from tabulate import tabulate
-
     rows = [
         [
             result["device"],

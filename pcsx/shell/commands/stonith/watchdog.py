@@ -1,9 +1,6 @@
 """`stonith watchdog`: fencing without a fence device."""
 
-from __future__ import annotations
-
 import time
-from typing import TYPE_CHECKING
 
 from pcsx.change.intent import Intent
 from pcsx.common.fencing_hardware import ENABLE_COMMAND, FencingHardware, WatchdogSearch
@@ -15,9 +12,16 @@ from pcsx.readiness.watchdogs import (
 )
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
-
-if TYPE_CHECKING:
-    from pcsx.common.status_model import DaemonNode
+lazy from pcsx.cib.edit.procedures import watchdog_tests
+lazy from pcsx.cib.properties.cluster_options import cluster_options
+lazy from pcsx.common.status_model import DaemonNode
+lazy from pcsx.protocol import GetStatus
+lazy from pcsx.shell.procedures.watchdog_reset import WatchdogReset
+lazy from pcsx.shell.procedures.watchdogs import (
+    disable_watchdog_fencing,
+    enable_watchdog_fencing,
+    read_hardware,
+)
 
 
 def register(level: CommandGroup) -> None:
@@ -47,8 +51,6 @@ def enable(run: Run, words: list[str]) -> None:
     Example:
         pcsx stonith watchdog enable
     """
-    from pcsx.shell.procedures.watchdogs import enable_watchdog_fencing
-
     run.live_only("it arms the watchdogs of the nodes")
     search = WatchdogSearch.SOFTDOG if run.flag("softdog") else WatchdogSearch.HARDWARE
     enable_watchdog_fencing(run, search)
@@ -64,8 +66,6 @@ def disable(run: Run, words: list[str]) -> None:
     Example:
         pcsx stonith watchdog disable
     """
-    from pcsx.shell.procedures.watchdogs import disable_watchdog_fencing
-
     run.live_only("it disarms the watchdogs of the nodes")
     disable_watchdog_fencing(run)
 
@@ -84,8 +84,6 @@ def test(run: Run, words: list[str]) -> None:
     Example:
         pcsx stonith watchdog test n3
     """
-    from pcsx.shell.procedures.watchdog_reset import WatchdogReset
-
     run.live_only("it resets a node")
     WatchdogReset(run, words[0]).carry_out()
 
@@ -97,11 +95,6 @@ def status(run: Run, words: list[str]) -> None:
     Example:
         pcsx stonith watchdog status
     """
-    from pcsx.cib.edit.procedures import watchdog_tests
-    from pcsx.cib.properties.cluster_options import cluster_options
-    from pcsx.protocol import GetStatus
-    from pcsx.shell.procedures.watchdogs import read_hardware
-
     run.live_only("it queries the nodes")
     options = cluster_options(run.cib())
     live = run.source.call(GetStatus())

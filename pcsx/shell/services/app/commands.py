@@ -1,7 +1,5 @@
 """`pcsx app`: export, change and roll back the stored definition of a service."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 from contextlib import suppress
@@ -31,6 +29,10 @@ from pcsx.shell.services.recipes.change import ServiceChange
 from pcsx.shell.services.recipes.recipe import Recipe
 from pcsx.text.listing import listed
 from pcsx.text.plain_text import one_line
+lazy from pcsx.apps.trials import find_trial
+lazy from pcsx.shell.services.app import execution
+lazy from pcsx.shell.services.app.failed_trial import roll_back
+lazy from pcsx.shell.services.backup.live_data import LiveData
 
 _OVERWRITE: Final = {"overwrite": "Replace the settings that were changed by hand."}
 _SHOW_SECRETS: Final = {"show-secrets": "Show passwords instead of asterisks."}
@@ -170,8 +172,6 @@ def rollback(run: Run, words: list[str]) -> None:
         pcsx app rollback shop --wait
     """
     if run.flag("with-data"):
-        from pcsx.shell.services.backup.live_data import LiveData
-
         LiveData(run, words[0]).roll_back("".join(words[1:]))
         return
 
@@ -256,8 +256,6 @@ def execute(run: Run, words: list[str]) -> None:
     Example: as root
         pcsx app exec shop -- sqlite3 /var/lib/shop/shop.db
     """
-    from pcsx.shell.services.app import execution
-
     run.live_only("the command runs on a node")
     if run.as_json:
         raise args.wrong_words("--json does not apply, because the output is the command's own")
@@ -275,8 +273,6 @@ def end_trial(run: Run, words: list[str]) -> None:
 
     The cluster runs this command itself.
     """
-    from pcsx.shell.services.app.failed_trial import roll_back
-
     run.live_only("it ends a trial of the cluster")
     roll_back(run, words[0], words[1], sys.stdin.read())
 
@@ -292,8 +288,6 @@ def history(run: Run, words: list[str]) -> None:
     Example: as root
         pcsx app history shop
     """
-    from pcsx.apps.trials import find_trial
-
     configured = ResourceIndex(unseal(run.cib()))
     _, service = _require_service(words[0], configured)
     trial = find_trial(configured, service.id)

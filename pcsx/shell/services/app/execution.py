@@ -1,7 +1,5 @@
 """`pcsx app exec`: run a command on the node that has an application's data."""
 
-from __future__ import annotations
-
 import os
 import select
 import sys

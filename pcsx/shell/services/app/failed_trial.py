@@ -3,8 +3,6 @@
 The service is down meanwhile, so this asks no node, and nothing can refuse it.
 """
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from functools import partial
 

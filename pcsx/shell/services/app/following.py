@@ -3,8 +3,6 @@
 So it needs no notice of a failover. A node that is lost is asked again from where it had got to.
 """
 
-from __future__ import annotations
-
 import queue
 import sys
 import threading
@@ -29,7 +27,7 @@ from pcsx.shell.core.run import Run
 
 _RETRY_S: Final = 1.0
 
-_Source = tuple[str, Mapping[str, object]]
+type _Source = tuple[str, Mapping[str, object]]
 """A request, without the arguments that say where to begin."""
 
 

@@ -1,7 +1,5 @@
 """The recipe `app`: a command, a unit or a Compose stack, with a virtual IP and a health check."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from contextlib import suppress

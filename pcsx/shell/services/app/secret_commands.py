@@ -1,7 +1,5 @@
 """`pcsx app secret`: store, list and delete an application's secrets."""
 
-from __future__ import annotations
-
 from pcsx.apps.configured import ResourceIndex
 from pcsx.change.intent import Intent
 from pcsx.cib.document import Cib
@@ -20,6 +18,8 @@ from pcsx.shell.services.app.secret_values import prepare_upload, read_secret
 from pcsx.shell.services.recipes.catalog import find_by_id
 from pcsx.shell.services.recipes.change import ServiceChange
 from pcsx.shell.services.recipes.shipping import Shipper
+lazy from pcsx.files.transfer import download
+lazy from pcsx.shell.services.backup.password import check_new_password
 
 command = CommandGroup(
     "secret",
@@ -77,8 +77,6 @@ def set_secret(run: Run, words: list[str]) -> None:
     staged = config.list_staged_secrets(session.base).get(property_name, "")
 
     if spec and spec.backup_entries and name == PASSWORD and staged:
-        from pcsx.shell.services.backup.password import check_new_password
-
         run.judge(check_new_password(run, app, value))
 
     digest = _store(run, change.shipper, name, value, [in_use, staged])
@@ -99,8 +97,6 @@ def set_secret(run: Run, words: list[str]) -> None:
 
 def _store(run: Run, shipper: Shipper, name: str, value: bytes, present: list[str]) -> str:
     """Return the digest of *value*, once each node has it. A *present* one is used if it fits."""
-    from pcsx.files.transfer import download
-
     for digest in filter(None, present):
         content = download(shipper.peers, digest)
         if content is not None and content[SALT_BYTES:] == value:

@@ -1,7 +1,5 @@
 """Read a secret's value from the user, and give it the form in which the nodes store it."""
 
-from __future__ import annotations
-
 import getpass
 import hashlib
 import os

@@ -4,8 +4,6 @@ It sees only what a program's name, command and unit show. Once the program runs
 for certain (`daemon/io/local_data.py`). `compose/survey_data.py` does the same for a stack.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from contextlib import suppress

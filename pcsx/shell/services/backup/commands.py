@@ -1,7 +1,5 @@
 """`pcsx backup`: back up an application, list its backups, and restore one."""
 
-from __future__ import annotations
-
 import math
 from pathlib import Path
 from typing import Final

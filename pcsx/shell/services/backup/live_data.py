@@ -4,8 +4,6 @@ The new data is brought onto the volume first, beside the live data. One commit 
 revision and asks for the swap, which the next start makes on whichever node that happens.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Collection

@@ -1,7 +1,5 @@
 """Find the application, the repository and the backup that a command names."""
 
-from __future__ import annotations
-
 import os
 
 from pcsx.apps.configured import ResourceIndex

@@ -4,8 +4,6 @@ The data is restored into this node's own directories. From there it moves onto 
 application's does.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import stat

@@ -1,7 +1,5 @@
 """Keep a new `BACKUP_PASSWORD` from replacing the only one that opens the backups."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """Restore files from a backup into directories of this machine. Nothing is overwritten."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import tempfile

@@ -1,7 +1,5 @@
 """Restore an application under another name, beside the original, to rehearse a change."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.apps.keys import Table

@@ -1,7 +1,5 @@
 """An application as one of its backups defines it."""
 
-from __future__ import annotations
-
 import base64
 import math
 import os

@@ -1,7 +1,5 @@
 """Check the key `backup` against the cluster, and choose the time zone of its schedule."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Choose the files to send for a stack that has a local Compose file, but no `release`."""
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Pin a stack's images to digests, and have every node pull them before the commit."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
@@ -18,7 +16,7 @@ from pcsx.shell.services.recipes.recipe import Site
 from pcsx.shell.services.recipes.shipping import Shipper
 from pcsx.text.listing import listed
 
-Inspections = Mapping[str, StackInspection]
+type Inspections = Mapping[str, StackInspection]
 
 
 def is_pinned(spec: AppSpec, existing: Texts, site: Site) -> bool:

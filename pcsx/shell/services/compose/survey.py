@@ -1,7 +1,5 @@
 """Ask the nodes about the stack in `compose=`, and refuse other ways to start a container."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
@@ -32,7 +30,7 @@ from pcsx.text.listing import listed
 _ADOPTION: Final = timedelta(minutes=30)
 _COPIED_BYTES_PER_S: Final = 5 << 20
 
-Inspections = Mapping[str, StackInspection]
+type Inspections = Mapping[str, StackInspection]
 
 
 class ResolvedStack(NamedTuple):

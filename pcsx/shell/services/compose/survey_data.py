@@ -1,7 +1,5 @@
 """Name a stack's data, and turn `data=all` into the directories of a volume."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final

@@ -5,8 +5,6 @@ the command dies, that change is undone, and the agent's stop hands the server b
 are untouched until then.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """What the adoption and the release of a database share. See `services/ocf/handover.py`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 

@@ -3,11 +3,8 @@
 The code for adoptions is imported only when it is needed, because it takes long to load.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from dataclasses import replace
-from typing import TYPE_CHECKING, TypeVar
 
 from pcsx.apps.keys import Texts, Values, invalid_value
 from pcsx.errors import Finding
@@ -23,15 +20,16 @@ from pcsx.shell.services.virtual_ip.recipe import (
     check_addresses_on,
     resolve_addresses,
 )
+lazy from pcsx.shell.services.databases.adoption import (
+    DatabaseAdoption,
+    ExistingServers,
+    check_added_nodes,
+    find_servers,
+)
+lazy from pcsx.shell.services.databases.handover import AgentCaller
 
-if TYPE_CHECKING:
-    from pcsx.shell.services.databases.adoption import DatabaseAdoption, ExistingServers
-    from pcsx.shell.services.databases.handover import AgentCaller
 
-DatabaseSpecT = TypeVar("DatabaseSpecT", bound=DatabaseSpec)
-
-
-class DatabaseRecipe(AddressRecipe[DatabaseSpecT]):
+class DatabaseRecipe[DatabaseSpecT: DatabaseSpec](AddressRecipe[DatabaseSpecT]):
     check_path = "promoted"
     agent: str
 
@@ -62,8 +60,6 @@ class DatabaseRecipe(AddressRecipe[DatabaseSpecT]):
         self, run: Run, spec: DatabaseSpecT, given: Values, survey: NodeSurvey[DatabaseSpecT]
     ) -> tuple[DatabaseSpecT, DatabaseAdoption | None]:
         """Look for servers on the nodes. If one is a primary, return how to adopt them."""
-        from pcsx.shell.services.databases.adoption import DatabaseAdoption, find_servers
-
         inspector = self._make_inspector(spec, given)
         first = str(given.get("first", ""))
         servers = inspector and find_servers(inspector, survey.node_names, first, run.cib())
@@ -83,14 +79,10 @@ class DatabaseRecipe(AddressRecipe[DatabaseSpecT]):
         self, spec: DatabaseSpecT, given: Values, nodes: Collection[str]
     ) -> Iterator[Finding]:
         """Yield the errors for a database's new *nodes* that have a server of their own."""
-        from pcsx.shell.services.databases.adoption import check_added_nodes
-
         if (inspector := self._make_inspector(spec, given)) is not None:
             yield from check_added_nodes(inspector, list(nodes))
 
     def _make_inspector(self, spec: DatabaseSpecT, given: Values) -> AgentCaller | None:
-        from pcsx.shell.services.databases.handover import AgentCaller
-
         parameters = self.inspection_parameters(spec, given)
         return AgentCaller(self.agent, spec.server_id, parameters) if parameters else None
 

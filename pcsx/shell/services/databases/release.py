@@ -3,8 +3,6 @@
 Each step can be repeated, so running the command again finishes an interrupted release.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Set
 from typing import Final
 

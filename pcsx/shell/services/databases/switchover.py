@@ -1,7 +1,5 @@
 """The check that `resource move --promoted` runs before a switchover of a database."""
 
-from __future__ import annotations
-
 from pcsx.catalog.model import parse_key
 from pcsx.catalog.tables import DATABASE_AGENTS
 from pcsx.cib.edit import read

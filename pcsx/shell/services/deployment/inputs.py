@@ -1,7 +1,5 @@
 """Read an application's release and files on this machine, and choose its secrets and migration."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 from dataclasses import replace
@@ -20,6 +18,7 @@ from pcsx.services.deployment.config import SALT_BYTES, MigrationRecord, Shipped
 from pcsx.shell.services.compose.local_files import list_stack_files
 from pcsx.shell.services.recipes.recipe import LocalInputs
 from pcsx.shell.services.recipes.shipping import Upload
+lazy from pcsx.files.packing import normalize_mode, pack
 
 
 def read_inputs(spec: AppSpec, previous: AppSpec | None, inputs: LocalInputs) -> AppSpec:
@@ -57,8 +56,6 @@ def _read_release(spec: AppSpec, running: AppSpec, inputs: LocalInputs) -> str:
     if is_same and not any(map(inputs.is_reread, keys)):
         return running.release_digest
 
-    from pcsx.files.packing import pack
-
     source = _locate(inputs, spec.release or os.path.dirname(spec.compose[0]))
     read = partial(pack, source, () if spec.release else list_stack_files(spec, source))
     digest = hashlib.sha256()
@@ -86,8 +83,6 @@ def _read_files(spec: AppSpec, running: AppSpec, inputs: LocalInputs) -> Table:
 
 
 def _read_file(name: str, salt: bytes, inputs: LocalInputs) -> ShippedFile:
-    from pcsx.files.packing import normalize_mode
-
     source = _locate(inputs, name)
     if source.exists() and not source.is_file():
         hint = "Name each file, or put the directory into the release."

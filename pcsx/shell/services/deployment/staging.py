@@ -1,7 +1,5 @@
 """Have every node that may run an application prepare its next revision."""
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Iterator, Mapping
 from contextlib import suppress

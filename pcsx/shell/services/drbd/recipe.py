@@ -1,7 +1,5 @@
 """The recipe `drbd-db`: a database whose data is on a disk that DRBD replicates."""
 
-from __future__ import annotations
-
 import glob
 import shlex
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The recipe `filesystem`: a file system that one node mounts at a time."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import Final
 

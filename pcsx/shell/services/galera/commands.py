@@ -1,7 +1,5 @@
 """`pcsx galera encrypt`: switch a running Galera cluster to TLS, one server at a time."""
 
-from __future__ import annotations
-
 import time
 from typing import Final
 

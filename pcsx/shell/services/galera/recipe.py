@@ -1,7 +1,5 @@
 """The recipe `galera`: multi-primary MariaDB, with a virtual IP on a synced node."""
 
-from __future__ import annotations
-
 import base64
 import posixpath
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """The recipe `gfs2`: a cluster file system on all nodes, with the lock manager (DLM)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The recipe `haproxy`: the load balancer as a systemd unit, behind a virtual IP."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Final

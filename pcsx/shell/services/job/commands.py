@@ -1,7 +1,5 @@
 """`pcsx job`: show the runs of scheduled jobs, run one now, and clear what went wrong."""
 
-from __future__ import annotations
-
 import math
 import time
 from typing import Final

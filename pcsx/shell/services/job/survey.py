@@ -1,12 +1,9 @@
 """Ask the nodes about an application that is a job: its timer and its time zone."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from typing import TypeVar
 
 from pcsx.apps.keys import invalid_value
 from pcsx.cib.elements import RESOURCES
@@ -17,10 +14,8 @@ from pcsx.services.job.build import AGENT, JobSpec
 from pcsx.services.job.config import TimerSettings
 from pcsx.shell.services.recipes.recipe import Site
 
-_Spec = TypeVar("_Spec", bound=JobSpec)
 
-
-def resolve_job(spec: _Spec, site: Site) -> _Spec:
+def resolve_job[SpecT: JobSpec](spec: SpecT, site: Site) -> SpecT:
     """Decide whether *spec* is a job, and in which time zone."""
     service = site.configured.find(spec.with_)
     is_other = service and service.tag in RESOURCES and service.id not in (spec.id, spec.server_id)

@@ -1,7 +1,5 @@
 """The recipe `nfs`: a server whose clients keep their open files and locks when it moves."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

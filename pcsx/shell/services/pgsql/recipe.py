@@ -1,7 +1,5 @@
 """The recipe `pgsql`: PostgreSQL with the pgsql resource agent; replicas are created manually."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Final

@@ -1,11 +1,9 @@
 """The recipe `postgresql`: a primary and replicas run by the bundled agent, and a virtual IP."""
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Iterator
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pcsx.apps.keys import Texts, Values, text_of
 from pcsx.catalog.postgresql import AGENT
@@ -14,9 +12,7 @@ from pcsx.errors import Finding, Refused
 from pcsx.services.postgresql.build import PostgresqlSpec
 from pcsx.shell.services.databases.recipe import DatabaseRecipe
 from pcsx.shell.services.recipes.recipe import Site
-
-if TYPE_CHECKING:
-    from pcsx.shell.services.databases.adoption import ExistingServers
+lazy from pcsx.shell.services.databases.adoption import ExistingServers
 
 
 class _PostgresqlRecipe(DatabaseRecipe[PostgresqlSpec]):

@@ -1,7 +1,5 @@
 """All recipes: those of the services, and the redundancy models."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.apps.configured import ResourceIndex

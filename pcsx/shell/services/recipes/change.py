@@ -1,13 +1,10 @@
 """One commit that creates or updates services: resolve, build, merge, check, and wait."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from functools import cache, cached_property
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from pcsx.apps.configured import ResourceIndex, list_ids
 from pcsx.apps.keys import Values
@@ -33,9 +30,10 @@ from pcsx.shell.services.recipes.shipping import Shipper
 from pcsx.shell.services.recipes.survey import NodeSurvey
 from pcsx.shell.services.recipes.trials import TrialStarter, require_passed
 from pcsx.text.listing import listed
-
-if TYPE_CHECKING:
-    from pcsx.shell.services.databases.adoption import DatabaseAdoption
+lazy from pcsx.apps.trials import find_watched_trial
+lazy from pcsx.shell.output.running import read_now
+lazy from pcsx.shell.services.databases.adoption import DatabaseAdoption
+lazy from pcsx.shell.services.recipes.coming_up import ComingUp
 
 
 @dataclass
@@ -225,8 +223,6 @@ class ServiceChange:
     def _begin_trial(
         self, planned: PlannedService, values: Values, previous: StoredService, running_number: int
     ) -> RevisionTrial | None:
-        from pcsx.apps.trials import find_watched_trial  # the scheduler is slow to load
-
         spec = planned.spec
         if not (isinstance(spec, ServiceSpec) and spec.can_return_to(previous.spec)):
             return None
@@ -251,8 +247,6 @@ class ServiceChange:
 
     @cached_property
     def _node_names(self) -> list[str]:
-        from pcsx.shell.output.running import read_now  # the scheduler is slow to load
-
         return [node.name for node in read_now(self._session.base).nodes if not node.is_bundle]
 
     def _select_nodes(self, spec: RecipeSpec) -> list[MachineFacts]:
@@ -408,8 +402,6 @@ class ServiceChange:
         }
 
     def _wait(self) -> None:
-        from pcsx.shell.services.recipes.coming_up import ComingUp
-
         def find_awaited(replicas: Replicas) -> list[str]:
             return [
                 line

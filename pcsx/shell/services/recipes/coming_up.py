@@ -3,8 +3,6 @@
 A service is up when its resources are running, its clones are promoted, and its health checks pass.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The part of `pcsx apply` for a TOML file: put its services into one change."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The steps of `pcsx recipe run`, which defines one service on the command line."""
 
-from __future__ import annotations
-
 from pcsx.apps.keys import Texts, with_secrets_of
 from pcsx.apps.merge import ManualChanges
 from pcsx.apps.spec import RecipeSpec, ServiceSpec

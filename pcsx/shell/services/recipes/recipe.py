@@ -1,11 +1,8 @@
 """The base class of recipes, and the view of the cluster that they get."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Generic, TypeVar
 
 from pcsx.apps.configured import ResourceIndex
 from pcsx.apps.keys import Texts
@@ -16,9 +13,9 @@ from pcsx.errors import Finding
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
 from pcsx.shell.services.recipes.shipping import Shipper, Upload
+lazy from pcsx.shell.output.running import read_now
 
-SpecT = TypeVar("SpecT", bound=RecipeSpec)
-Replicas = Mapping[str, Sequence[ReplicaState]]
+type Replicas = Mapping[str, Sequence[ReplicaState]]
 """What the instances of each primitive report."""
 
 
@@ -39,8 +36,6 @@ class LocalInputs:
         return self.rereads is None or name in self.rereads
 
     def has_failed(self, id: str) -> bool:
-        from pcsx.shell.output.running import read_now
-
         return any(failure.rsc.base_id == id for failure in read_now(self.cib).failures)
 
 
@@ -70,7 +65,7 @@ class Site:
 
 
 @dataclass(frozen=True)
-class Recipe(Generic[SpecT]):
+class Recipe[SpecT: RecipeSpec]:
     """A service's `recipe.py` defines one as `RECIPE`. Its methods are called in this order."""
 
     spec_type: type[SpecT]

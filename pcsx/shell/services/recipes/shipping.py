@@ -1,20 +1,15 @@
 """Send the files of a change to the nodes' file services, before it is committed."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from functools import cached_property, partial
-from typing import TYPE_CHECKING, NamedTuple, TypeVar
+from typing import NamedTuple
 
 from pcsx.errors import PcsxError
 from pcsx.services.deployment.requests import FETCH, Done, FetchRequest
 from pcsx.shell.core.run import Run
-
-if TYPE_CHECKING:
-    from pcsx.files.peers import FilePeers
-
-_Reply = TypeVar("_Reply")
+lazy from pcsx.files.peers import FilePeers
+lazy from pcsx.files.transfer import PutRequest, upload
 
 
 class Upload(NamedTuple):
@@ -41,30 +36,27 @@ class Shipper:
 
     @cached_property
     def peers(self) -> FilePeers:
-        from pcsx.files.peers import FilePeers  # most commands must not wait for cryptography
 
         return FilePeers()
 
     def upload(self) -> None:
         """Put the objects so far into this node's store, from which the others fetch them."""
-        from pcsx.files.transfer import PutRequest, upload
-
         while self.uploads:
             digest, (name, size, read) = self.uploads.popitem()
             progress = partial(self._report, f"Storing {name}")
             upload(self.peers, PutRequest(digest=digest, size=size), read, progress)
 
-    def ask_all(
+    def ask_all[Reply](
         self,
         nodes: Collection[str],
         action: str,
         arguments: Mapping[str, object],
-        kind: type[_Reply],
-    ) -> dict[str, _Reply | PcsxError]:
+        kind: type[Reply],
+    ) -> dict[str, Reply | PcsxError]:
         """Send a request to all *nodes* at once, and return each one's reply or error."""
         peers = self.peers
 
-        def ask(node: str) -> _Reply | PcsxError:
+        def ask(node: str) -> Reply | PcsxError:
             try:
                 with peers.request(node, action, arguments) as channel:
                     channel.on_progress = partial(self._report, f"Sending to {node}")

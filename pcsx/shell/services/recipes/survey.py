@@ -1,22 +1,18 @@
 """Query the nodes that may run a recipe's service for defaults and missing prerequisites."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from functools import partial
 from ipaddress import ip_address
-from typing import Generic, TypeVar
 
 from pcsx.apps.keys import Texts, Values
+from pcsx.apps.spec import RecipeSpec
 from pcsx.errors import Finding, PcsxError, Refused
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
 from pcsx.readiness.machine.unmet_findings import findings_of_unmet
-from pcsx.shell.services.recipes.recipe import Recipe, Site, SpecT
-
-_Result = TypeVar("_Result")
+from pcsx.shell.services.recipes.recipe import Recipe, Site
 
 
 def _differences(texts_by_node: Mapping[str, Texts]) -> Iterator[tuple[str, str]]:
@@ -28,7 +24,7 @@ def _differences(texts_by_node: Mapping[str, Texts]) -> Iterator[tuple[str, str]
             yield name, f"the nodes differ in {name}: {values}"
 
 
-class NodeSurvey(Generic[SpecT]):
+class NodeSurvey[SpecT: RecipeSpec]:
     """Runs the checks of one *recipe* at a *site*. A node that does not respond is an error."""
 
     def __init__(self, recipe: Recipe[SpecT], site: Site) -> None:
@@ -143,7 +139,7 @@ class NodeSurvey(Generic[SpecT]):
             self._unreachable[node.name] = str(error)
         return unmet_needs
 
-    def _query_all(self, read: Callable[[MachineFacts], _Result]) -> dict[str, _Result]:
+    def _query_all[Result](self, read: Callable[[MachineFacts], Result]) -> dict[str, Result]:
         """Call *read* for all nodes in parallel, and return the results of those that respond."""
         nodes = [node for node in self._nodes if node.name not in self._unreachable]
         with ThreadPoolExecutor(16) as threads:

@@ -1,12 +1,10 @@
 """The command's side of a revision's trial (`apps/trials.py`): begin it, and await the verdict."""
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Collection
 from functools import cached_property, partial
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pcsx.apps.configured import ResourceIndex
 from pcsx.apps.revisions import Revision, RevisionTrial, read_history
@@ -18,9 +16,10 @@ from pcsx.shell.change.temporary import retry
 from pcsx.shell.context import WAIT_S
 from pcsx.shell.core.run import Run
 from pcsx.shell.services.recipes.shipping import Shipper
-
-if TYPE_CHECKING:
-    from pcsx.pe.model import WorkingSet
+lazy from pcsx.apps.trials import Health, assess, find_trial, identify_start, list_failure_ids
+lazy from pcsx.pe.model import WorkingSet
+lazy from pcsx.shell.output.running import nodes_of, read_now
+lazy from pcsx.shell.services.recipes.coming_up import ComingUp
 
 _POLL_S: Final = 0.1
 
@@ -37,8 +36,6 @@ class TrialStarter:
         self, id: str, configured: ResourceIndex, running_number: int, *, is_reload: bool
     ) -> RevisionTrial | None:
         """Return the trial for the next revision of *id*; None if it has nothing to go back to."""
-        from pcsx.apps.trials import find_trial, identify_start, list_failure_ids
-
         run = self._run
         has_own_rollback = run.rollback_s or run.confirm_s
         if has_own_rollback or not self._shipper.is_active:
@@ -60,8 +57,6 @@ class TrialStarter:
         return trial
 
     def _is_working(self, id: str, failures: list[str]) -> bool:
-        from pcsx.apps.trials import Health, assess
-
         if assess(self._work, id, failures, is_busy=False).health in (
             Health.FAILED,
             Health.DORMANT,
@@ -73,8 +68,6 @@ class TrialStarter:
 
     @cached_property
     def _work(self) -> WorkingSet:
-        from pcsx.shell.output.running import read_now
-
         return read_now(self._base)
 
     @cached_property
@@ -107,8 +100,6 @@ def require_passed(run: Run, trials: dict[str, str]) -> None:
 
 def _describe_fallback(run: Run, id: str, failed: Revision) -> str:
     """The former revision may start and then exit, as on data that has been migrated."""
-    from pcsx.shell.services.recipes.coming_up import ComingUp
-
     assert failed.trial is not None
     outcome = f"{id} has been rolled back to revision {failed.trial['fallback']}"
 
@@ -128,8 +119,6 @@ def _describe_fallback(run: Run, id: str, failed: Revision) -> str:
 
 def _await_verdicts(run: Run, trials: dict[str, str]) -> dict[str, Revision]:
     """Return the revisions that have failed, by service."""
-    from pcsx.apps.trials import find_trial
-
     limit_s = run.wait_s or WAIT_S
     until_s = time.monotonic() + limit_s
     revision = ""
@@ -150,8 +139,6 @@ def _await_verdicts(run: Run, trials: dict[str, str]) -> dict[str, Revision]:
 
 
 def _report_progress(run: Run, cib: Cib, ids: Collection[str]) -> None:
-    from pcsx.shell.output.running import nodes_of
-
     for id in sorted(ids)[:1]:
         nodes = nodes_of(cib, f"{id}-server")
         run.progress({"text": f"Verifying {id} on {nodes[0]}" if nodes else f"Starting {id}"})

@@ -1,7 +1,5 @@
 """The recipe `redis`: a primary with replicas, and a virtual IP for the primary."""
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

@@ -1,12 +1,10 @@
 """The base of all recipes with an address, and the recipe `virtual-ip`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from ipaddress import ip_address, ip_network
-from typing import Final, TypeVar
+from typing import Final
 
 from pcsx.errors import PcsxError
 from pcsx.readiness.machine import needs
@@ -16,10 +14,8 @@ from pcsx.services.virtual_ip.build import GUIDE, AddressSpec, VirtualIpSpec, is
 from pcsx.services.virtual_ip.via import list_providers
 from pcsx.shell.services.recipes.recipe import Recipe, Site
 
-AddressSpecT = TypeVar("AddressSpecT", bound=AddressSpec)
 
-
-class AddressRecipe(Recipe[AddressSpecT]):
+class AddressRecipe[AddressSpecT: AddressSpec](Recipe[AddressSpecT]):
     """A subclass calls `needs` last, because its own errors matter more."""
 
     check_path = "runs"
@@ -39,7 +35,9 @@ class AddressRecipe(Recipe[AddressSpecT]):
             )
 
 
-def resolve_addresses(spec: AddressSpecT, site: Site, apart: Sequence[str] = ()) -> AddressSpecT:
+def resolve_addresses[AddressSpecT: AddressSpec](
+    spec: AddressSpecT, site: Site, apart: Sequence[str] = ()
+) -> AddressSpecT:
     """Choose `via` and the interfaces. *apart* are the service's addresses on other nodes."""
     configured = site.configured
     if spec.ip and not spec.via:

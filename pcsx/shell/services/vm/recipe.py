@@ -1,7 +1,5 @@
 """The recipe `vm`. It reads the guest's definition on the nodes, and stores it in the CIB."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import replace
@@ -17,6 +15,7 @@ from pcsx.services.vm.agent.parameters import LOCAL_QEMU
 from pcsx.services.vm.build import VmSpec
 from pcsx.services.vm.domain_xml import GuestDomain
 from pcsx.shell.services.recipes.recipe import Recipe, Site
+lazy from pcsx.shell.services.vm.commands import definitions
 
 
 class _VmRecipe(Recipe[VmSpec]):
@@ -61,8 +60,6 @@ class _VmRecipe(Recipe[VmSpec]):
 
 def _read_definition(spec: VmSpec, site: Site) -> VmSpec:
     """Return *spec* with the definition in its file. Without one, `VirtualDomain` is used."""
-    from pcsx.shell.services.vm.commands import definitions
-
     id = spec.id
     xml = ""
     reason = "ocf:pcsx:vm supports only the local QEMU driver"

@@ -1,10 +1,7 @@
 """Check the directories in an application's `data=`, and complete the parameters of its volume."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
-from typing import TypeVar
 
 from pcsx.cib.edit.read import node_names
 from pcsx.errors import Finding, Refused
@@ -13,11 +10,12 @@ from pcsx.services.volume.configured import ConfiguredVolume, find_volumes
 from pcsx.services.volume.paths import find_overlap, find_unsuitable
 from pcsx.shell.services.recipes.recipe import Site
 from pcsx.text.listing import listed
+lazy from pcsx.shell.services.volume.survey_plan import VolumePlan
 
-_Spec = TypeVar("_Spec", bound=DataSpec)
 
-
-def resolve_volume(spec: _Spec, site: Site, source: str, extra_bytes: int) -> _Spec:
+def resolve_volume[SpecT: DataSpec](
+    spec: SpecT, site: Site, source: str, extra_bytes: int
+) -> SpecT:
     """Return *spec* with its volume, whose data comes from *source* if that is not empty.
 
     *extra_bytes* is the size of data that is not in the directories yet.
@@ -32,8 +30,6 @@ def resolve_volume(spec: _Spec, site: Site, source: str, extra_bytes: int) -> _S
         raise Refused(errors)
     if not spec.directories:
         return spec
-
-    from pcsx.shell.services.volume.survey_plan import VolumePlan  # slow to load
 
     plan = VolumePlan(replace(spec, source=source), own, extra_bytes)
     if plan.needs_survey:

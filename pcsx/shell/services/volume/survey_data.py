@@ -1,13 +1,10 @@
 """Ask the nodes about the directories that a recipe is to move onto a volume, and judge that."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from datetime import UTC, datetime
-from typing import TypeVar
 
 from pcsx.apps.keys import invalid_value
 from pcsx.errors import Finding, PcsxError, Refused
@@ -22,8 +19,6 @@ from pcsx.services.volume.configured import format_size
 from pcsx.services.volume.readiness import GROUPS, USERS, OwnerKind, look_up
 from pcsx.services.volume.suitability import inspect_node
 from pcsx.text.listing import listed
-
-_Answer = TypeVar("_Answer")
 
 
 class DataSurvey:
@@ -51,7 +46,7 @@ class DataSurvey:
 
         self.inspections = self._ask_all(inspect)
 
-    def _ask_all(self, ask: Callable[[MachineFacts], _Answer]) -> dict[str, _Answer]:
+    def _ask_all[Answer](self, ask: Callable[[MachineFacts], Answer]) -> dict[str, Answer]:
         with ThreadPoolExecutor(16) as threads:
             futures = {name: threads.submit(ask, node) for name, node in self._nodes.items()}
 

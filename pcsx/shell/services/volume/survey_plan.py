@@ -1,7 +1,5 @@
 """Work out the parameters of the volume that a recipe creates or updates."""
 
-from __future__ import annotations
-
 import re
 import secrets
 from collections.abc import Iterable, Iterator, Sequence

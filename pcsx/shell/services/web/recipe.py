@@ -1,7 +1,5 @@
 """The recipe `web`: Apache behind a virtual IP."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from typing import Final

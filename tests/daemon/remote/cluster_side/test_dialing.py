@@ -1,7 +1,5 @@
 """What the failures of calls say about a remote node's machine."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from itertools import count
 

@@ -1,7 +1,5 @@
 """A stand-in for Docker's command line and for the kernel's process table."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Starts, monitors and probes of a stack."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.services.ocf.call import FAILED, NOT_INSTALLED, NOT_RUNNING, OK

@@ -1,7 +1,5 @@
 """The short forms that podman-compose prints mean the same as Docker's long ones."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """What a node reports about its stack."""
 
-from __future__ import annotations
-
 import json
 
 from pcsx.services.compose.agent import inspection

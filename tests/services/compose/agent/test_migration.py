@@ -1,7 +1,5 @@
 """The agent's part in a deploy: pinned images, the revision's variables, and migrations."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.errors import Failed

@@ -1,7 +1,5 @@
 """A stop succeeds only if no container is running or can return."""
 
-from __future__ import annotations
-
 import time
 from contextlib import nullcontext
 

@@ -1,7 +1,5 @@
 """Named volumes move into the mirrored directory without losing anything."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.services.ocf.call import FAILED, OK

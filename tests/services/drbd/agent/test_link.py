@@ -1,7 +1,5 @@
 """A connected mirror switches to IPsec without losing a packet."""
 
-from __future__ import annotations
-
 from itertools import product
 
 import pytest

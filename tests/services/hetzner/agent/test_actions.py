@@ -1,7 +1,5 @@
 """The address agent moves floating IPs and alias IPs, and disturbs no other address."""
 
-from __future__ import annotations
-
 import time
 from contextlib import nullcontext
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """The API client keeps the token safe, and tells a refusal from a missing answer."""
 
-from __future__ import annotations
-
 import socket
 import threading
 from contextlib import closing

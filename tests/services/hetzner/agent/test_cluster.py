@@ -1,7 +1,5 @@
 """The lock for alias IPs, with a script in the place of `pcsx lock run`."""
 
-from __future__ import annotations
-
 import fcntl
 
 import pytest

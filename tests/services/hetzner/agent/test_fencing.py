@@ -1,7 +1,5 @@
 """The fence agent succeeds only if the API reports the right server as off."""
 
-from __future__ import annotations
-
 import subprocess
 import threading
 

@@ -1,7 +1,5 @@
 """A stop leaves no run behind, and a probe finds one. A stand-in has the units' states."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.services.job.runner import actions

@@ -1,7 +1,5 @@
 """A job is due as cron would run it when the clocks change. These tests ask the real systemd."""
 
-from __future__ import annotations
-
 import shutil
 from datetime import UTC, datetime
 

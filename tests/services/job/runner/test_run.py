@@ -1,7 +1,5 @@
 """The runner starts a job only with a committed claim, and takes no unfinished run as good."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.errors import NoQuorum

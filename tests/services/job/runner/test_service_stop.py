@@ -1,7 +1,5 @@
 """The runner renews a stop of the job's service, and ends a run that cannot rely on it."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.errors import NoQuorum

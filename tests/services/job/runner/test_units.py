@@ -1,7 +1,5 @@
 """A job's units, which every local user can read, run its command without containing it."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

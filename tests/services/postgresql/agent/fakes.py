@@ -1,7 +1,5 @@
 """The PostgreSQL agent's real roles, on fake servers whose WAL is a list of numbered records."""
 
-from __future__ import annotations
-
 from itertools import count
 from pathlib import Path
 from types import SimpleNamespace

@@ -3,8 +3,6 @@
 `PCSX_TEST_PG_BINDIR` selects the programs; by default they are those of the newest version.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import pwd

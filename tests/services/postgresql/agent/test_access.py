@@ -1,7 +1,5 @@
 """When a real PostgreSQL server counts as closed to its clients."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.services.postgresql.agent.access import ACCESS_QUERY, judge_access

@@ -1,7 +1,5 @@
 """What the agent accepts as proof that a WAL file has been archived."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """A new copy takes the place of the old data, which stays whole, on plain directories."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from types import SimpleNamespace
 

@@ -1,7 +1,5 @@
 """How the PostgreSQL agent calls the cluster's tools, and which notifications it works for."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

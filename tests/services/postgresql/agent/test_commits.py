@@ -1,7 +1,5 @@
 """When the PostgreSQL agent reports that clients cannot commit, and when it gives up a primary."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import pytest

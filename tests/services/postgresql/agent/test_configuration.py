@@ -1,7 +1,5 @@
 """The PostgreSQL agent with a real server: adoption, settings, restarts and unlogged tables."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

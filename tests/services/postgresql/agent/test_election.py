@@ -1,7 +1,5 @@
 """Each condition for promoting a PostgreSQL server, and for rewinding its diverged WAL."""
 
-from __future__ import annotations
-
 from itertools import product
 
 import pytest

@@ -1,7 +1,5 @@
 """With `encryption=tls`, a running server accepts what the other servers then require."""
 
-from __future__ import annotations
-
 from unittest.mock import Mock
 
 import pytest

@@ -1,7 +1,5 @@
 """Promotions, forced promotions and rejoins of the PostgreSQL agent, on fake servers."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from pathlib import Path

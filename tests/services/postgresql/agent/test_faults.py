@@ -1,7 +1,5 @@
 """The PostgreSQL agent when a server hangs, loses its directory, or cannot go on."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """The PostgreSQL agent keeps its password secret, and runs no code of the database's users."""
 
-from __future__ import annotations
-
 import ast
 import base64
 import shutil

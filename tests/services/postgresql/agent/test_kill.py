@@ -1,7 +1,5 @@
 """A stop that kills ends a real server at once, and its next start recovers every commit."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -1,7 +1,5 @@
 """Random failures and administrators' mistakes never make the agent lose an acknowledged commit."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from random import Random
 

@@ -1,7 +1,5 @@
 """The agent's monitor on a real server: busy servers, unordered primaries, and the archive."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """A new database admits the private network of a node with a /32, and no other."""
 
-from __future__ import annotations
-
 import sys
 from ipaddress import IPv4Address, IPv4Network
 

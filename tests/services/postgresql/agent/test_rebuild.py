@@ -1,7 +1,5 @@
 """A rewind or a copy begins only if the server has stayed a standby since it was judged."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from types import SimpleNamespace
 

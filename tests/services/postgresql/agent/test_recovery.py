@@ -1,7 +1,5 @@
 """The agent with a real server: timelines in the archive, failed replay, and settings on trial."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

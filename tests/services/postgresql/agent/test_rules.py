@@ -1,7 +1,5 @@
 """The decisions of the agent `postgresql` lose no acknowledged commit."""
 
-from __future__ import annotations
-
 from itertools import product
 from random import Random
 

@@ -1,7 +1,5 @@
 """What clients get from a real server: the monitor's view, promotions, and switchovers."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import signal

@@ -1,7 +1,5 @@
 """The PostgreSQL agent's decisions about parameters, pg_hba rules and slots, on values."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.services.postgresql.agent import hba, settings

@@ -1,7 +1,5 @@
 """The promotion scores after a failed switchover, and of a delayed replica, on fake servers."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.common.health import Condition

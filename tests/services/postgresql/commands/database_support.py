@@ -1,7 +1,5 @@
 """Helpers that `test_database.py` shares with other tests."""
 
-from __future__ import annotations
-
 from pcsx.cib.document import Cib
 from tests.shell.support import EMPTY
 

@@ -1,7 +1,5 @@
 """`pcsx postgresql set`, `hba` and `show` on a CIB file, and how nodes validate a change."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.shell.services.postgresql.commands.database import Database

@@ -1,7 +1,5 @@
 """Finding the database that a `pcsx postgresql` command is about."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.errors import Failed

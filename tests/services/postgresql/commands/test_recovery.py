@@ -1,7 +1,5 @@
 """What `pcsx postgresql promote` shows before it forces a promotion."""
 
-from __future__ import annotations
-
 from pcsx.common.health import AgentHealth
 from pcsx.services.postgresql.agent.election import ForcePreview, parse_preview
 from pcsx.services.postgresql.agent.rules import NO_NODES, DatabaseRecord

@@ -3,8 +3,6 @@
 `PCSX_TEST_REDIS` selects the server, which may be Valkey. A node's name is its address.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

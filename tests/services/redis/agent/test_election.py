@@ -1,7 +1,5 @@
 """Which Redis replica may be promoted, and how redis.conf is read."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.services.redis.agent.election import DataCopy, ElectionResult, PrimaryRecord, elect

@@ -1,7 +1,5 @@
 """Replicas connect with TLS, and only to the server whose certificate the cluster has."""
 
-from __future__ import annotations
-
 import socket
 
 import pytest
@@ -18,7 +16,7 @@ from tests.services.redis.agent.real_nodes import (  # noqa: F401
 )
 
 # ruff: noqa: F811
-Nodes = list[RedisNode]
+type Nodes = list[RedisNode]
 
 
 def turn_on(nodes: Nodes) -> str:

@@ -1,7 +1,5 @@
 """A primary that is cut off from its replicas and from the quorum acknowledges no write."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """The Redis agent and the stock agent's adapter, with real servers."""
 
-from __future__ import annotations
-
 import shutil
 import signal
 import socket
@@ -27,7 +25,7 @@ from tests.services.redis.agent.real_nodes import (  # noqa: F401
 )
 
 # ruff: noqa: F811
-Nodes = list[RedisNode]
+type Nodes = list[RedisNode]
 slow = pytest.mark.slow
 NO_PERSISTENCE = ("appendonly no", 'save ""')
 SNAPSHOTS = ("appendonly no", "save 3600 1")

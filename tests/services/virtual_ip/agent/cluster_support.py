@@ -1,7 +1,5 @@
 """Stand-ins for the tools with which the address agents ask about their cluster."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The agent `virtual-ip`, between a node and a client in network namespaces."""
 
-from __future__ import annotations
-
 import shlex
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """The agent `vm`, run against the stand-in for libvirt."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """How the agent `vm` interprets a guest's state, migration statistics and definition."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.services.ocf.call import ActionFailed

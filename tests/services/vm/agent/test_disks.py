@@ -1,7 +1,5 @@
 """How the stored definition of a guest follows its disk images."""
 
-from __future__ import annotations
-
 from xml.etree import ElementTree
 
 from pcsx.services.vm.agent.disks import with_live_images

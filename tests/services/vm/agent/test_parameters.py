@@ -1,7 +1,5 @@
 """A migration with `encryption=tunnel` is encrypted, or refused."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.services.ocf.call import ActionFailed

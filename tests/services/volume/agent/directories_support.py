@@ -1,7 +1,5 @@
 """A node's directory and a stand-in for a volume's file system, in a temporary directory."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Data is moved onto a volume without loss, and what stays behind cannot be written to."""
 
-from __future__ import annotations
-
 import os
 import pwd
 import shutil

@@ -1,7 +1,5 @@
 """The order of the steps, and what happens when one fails. Machine tests use the real kernel."""
 
-from __future__ import annotations
-
 import errno
 import os
 from pathlib import Path

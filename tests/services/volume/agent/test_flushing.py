@@ -1,7 +1,5 @@
 """One process flushes a volume and counts in it, until it is unmounted."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import shutil

@@ -1,7 +1,5 @@
 """A node's description of its data tells different data apart, and used data from a package's."""
 
-from __future__ import annotations
-
 import socket
 import time
 

@@ -1,7 +1,5 @@
 """Two ends agree on keys through any faults, and never install one twice."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass, field
 

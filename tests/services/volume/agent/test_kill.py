@@ -1,7 +1,5 @@
 """A killed volume acknowledges no write that its peer lacks, and causes no split brain."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import pytest

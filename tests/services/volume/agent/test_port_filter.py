@@ -1,7 +1,5 @@
 """The real kernel's filter, in a namespace whose loopback has both nodes' addresses."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

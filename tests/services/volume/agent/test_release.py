@@ -1,7 +1,5 @@
 """A release puts the volume's data in place, and never an original or another volume's seal."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """`cluster check` reports a bootstrap key that is still on a node of a cluster."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

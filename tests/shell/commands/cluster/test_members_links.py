@@ -1,7 +1,5 @@
 """A link's new address is accepted only after its node has checked it."""
 
-from __future__ import annotations
-
 from pcsx.shell.commands.cluster import members
 from tests.change.support import LiveShell, live
 

@@ -1,7 +1,5 @@
 """`cluster check` warns about small packets, unless the route explains them."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import pytest

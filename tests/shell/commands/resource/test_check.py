@@ -1,7 +1,5 @@
 """`resource check`: a check follows its resource through every change of the configuration."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

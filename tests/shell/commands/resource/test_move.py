@@ -1,7 +1,5 @@
 """`resource move` and `restart`: nothing is left behind, and nothing else is lost or moved."""
 
-from __future__ import annotations
-
 import pytest
 
 from pcsx.cib.document import Cib

@@ -1,7 +1,5 @@
 """How the fencing history is printed."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The actions of every agent that moves an address. It is running while its state file exists."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os
@@ -43,7 +41,7 @@ START_WAIT_S: Final = 10
 """How long a start waits for the move. A slower one continues in the background."""
 _READINESS_LEVEL: Final = "10"
 
-CreateMover = Callable[[], Mover]
+type CreateMover = Callable[[], Mover]
 """Builds the mover from the parameters, without a request. Raises `ActionFailed` for bad ones."""
 
 
@@ -176,7 +174,7 @@ class RouteResource:
     def _load(self) -> RouteState:
         try:
             return RouteState(**json.loads(files.read(self._state_path)))
-        except (ValueError, TypeError):  # another release has written it
+        except ValueError, TypeError:  # another release has written it
             return RouteState()
 
 

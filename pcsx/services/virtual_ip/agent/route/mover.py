@@ -1,7 +1,5 @@
 """The interface of whatever moves an address: a command, an OCF agent or a provider's API."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from typing import Final, NamedTuple
 

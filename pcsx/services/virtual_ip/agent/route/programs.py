@@ -1,7 +1,5 @@
 """The movers of `ocf:pcsx:move-address`: a command of the user's, and any OCF agent."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import signal

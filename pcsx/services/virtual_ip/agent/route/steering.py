@@ -1,7 +1,5 @@
 """Keep an address pointed at this node: one attempt, its outcome, and when the next is due."""
 
-from __future__ import annotations
-
 import contextlib
 import signal
 import time

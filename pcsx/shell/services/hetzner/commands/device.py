@@ -1,7 +1,5 @@
 """Creates the fence device for Hetzner Cloud, and keeps its token and server IDs current."""
 
-from __future__ import annotations
-
 import getpass
 import os
 import sys

@@ -1,9 +1,8 @@
 """The `hetzner` command group."""
 
-from __future__ import annotations
-
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
+lazy from pcsx.shell.services.hetzner.commands import device
 
 command = CommandGroup(
     "hetzner",
@@ -33,8 +32,6 @@ def enable(run: Run, words: list[str]) -> None:
         pcsx hetzner enable
         pcsx hetzner enable </root/token
     """
-    from pcsx.shell.services.hetzner.commands import device
-
     run.live_only("it asks each node")
     device.configure(run, device.read_credentials(run) or device.ask_for_credentials())
 
@@ -51,7 +48,5 @@ def token(run: Run, words: list[str]) -> None:
     Example:
         pcsx hetzner token
     """
-    from pcsx.shell.services.hetzner.commands import device
-
     run.live_only("it asks each node")
     device.configure(run, device.ask_for_new_token(run))

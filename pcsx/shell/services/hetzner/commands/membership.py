@@ -1,7 +1,5 @@
 """What `cluster setup`, `cluster join` and `cluster node remove` do on Hetzner Cloud."""
 
-from __future__ import annotations
-
 from pcsx.cib.document import Cib
 from pcsx.errors import Failed, PcsxError
 from pcsx.protocol import GetStatus

@@ -1,7 +1,5 @@
 """`pcsx postgresql`: operate a database that the `postgresql` recipe created."""
 
-from __future__ import annotations
-
 from pcsx.shell.services.postgresql.commands.level import command
 
 __all__ = ["command"]

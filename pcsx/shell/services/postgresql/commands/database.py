@@ -1,7 +1,5 @@
 """Find a database's resource in the configuration, and its servers in the status."""
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from pcsx.cib.document import Cib
@@ -11,6 +9,8 @@ from pcsx.common.health import AgentHealth
 from pcsx.errors import Failed, unknown
 from pcsx.protocol import GetStatus
 from pcsx.shell.core.run import Run
+lazy from pcsx.shell.output.running import nodes_of, promoted_on
+lazy from pcsx.status.agent_health import agent_health_of
 
 AGENT: Final = "ocf:pcsx:postgresql"
 
@@ -54,9 +54,6 @@ def find_database(cib: Cib, id: str = "") -> Database:
 
 def read_servers(run: Run, database: Database) -> list[ServerStatus]:
     """Return the instances that are running now, sorted by node."""
-    from pcsx.shell.output.running import nodes_of, promoted_on
-    from pcsx.status.agent_health import agent_health_of
-
     run.live_only("it reads the state of the servers")
     run.reread()
     primaries = promoted_on(run.cib(), database.server)

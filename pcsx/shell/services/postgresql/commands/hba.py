@@ -1,7 +1,5 @@
 """`postgresql hba`: change the pg_hba rules of all nodes."""
 
-from __future__ import annotations
-
 from pcsx.change.intent import Intent
 from pcsx.errors import Failed, Finding
 from pcsx.services.postgresql.agent.hba import encode_rules, normalise_rule, rule_error

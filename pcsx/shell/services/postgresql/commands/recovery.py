@@ -8,8 +8,6 @@ The database's *record* is a cluster property with its last primary and synchron
 *preview* is a replica's report of what a forced promotion would keep and lose.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from typing import Final
 

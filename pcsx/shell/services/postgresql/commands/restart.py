@@ -5,8 +5,6 @@ cluster then runs `reload-agent`, and the agent on that node restarts its server
 token.
 """
 
-from __future__ import annotations
-
 import secrets
 from functools import partial
 from typing import Final
@@ -24,6 +22,7 @@ from pcsx.shell.services.postgresql.commands.shared_config import (
     await_reports,
     read_reports,
 )
+lazy from pcsx.shell.output.running import primitives_of, read_now
 
 TIMEOUT_S: Final = 600
 """The timeout of the action that restarts one server, unless the resource sets its own."""
@@ -78,8 +77,6 @@ def restart(run: Run, words: list[str]) -> None:
 
 
 def _require_ready(run: Run, database: Database, nodes: list[str]) -> None:
-    from pcsx.shell.output.running import primitives_of, read_now
-
     for instance in primitives_of(read_now(run.cib()), database.server):
         if not instance.managed and any(node.name in nodes for node in instance.active):
             raise Failed(f"{database.id} is unmanaged or in maintenance, so it cannot be restarted")

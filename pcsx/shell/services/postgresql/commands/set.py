@@ -1,7 +1,5 @@
 """`postgresql set`: change server parameters on all nodes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from pcsx.errors import Finding

@@ -1,7 +1,5 @@
 """The settings and pg_hba rules that the cluster stores for all servers of a database."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator
 from typing import Final
@@ -23,13 +21,14 @@ from pcsx.services.postgresql.agent.settings import decode_settings
 from pcsx.shell.core.run import Run
 from pcsx.shell.services.postgresql.commands.database import Database
 from pcsx.text.released_texts import CONFIGURATION_REJECTED
+lazy from pcsx.shell.output.running import nodes_of
 
 APPLY_S: Final = 15.0
 """How long to wait for the servers to apply a change, so that the result can be reported."""
 VALIDATE_S: Final = 300.0
 _POLL_S: Final = 0.2
 
-Reports = dict[str, ServerReport]
+type Reports = dict[str, ServerReport]
 
 
 def stored_settings(cib: Cib, database: Database) -> dict[str, str]:
@@ -120,8 +119,6 @@ def validation_findings(database: Database, answers: dict[str, StartReport]) -> 
 
 
 def _report_outcome(run: Run, database: Database) -> None:
-    from pcsx.shell.output.running import nodes_of
-
     parameters = read.every_parameter(run.cib(), database.server)
     wanted = checksum(parameters.get("settings", ""), parameters.get("hba", ""))
 

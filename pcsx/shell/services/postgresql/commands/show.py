@@ -1,7 +1,5 @@
 """`postgresql show`: the configuration of all nodes, and where the servers deviate from it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import TypedDict
 

@@ -1,7 +1,5 @@
 """`postgresql status`: the role and health of each server."""
 
-from __future__ import annotations
-
 from pcsx.change.intent import Intent
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup

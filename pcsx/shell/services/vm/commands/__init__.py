@@ -1,7 +1,5 @@
 """`pcsx vm`: the definitions of virtual machines, and their conversion to the bundled agent."""
 
-from __future__ import annotations
-
 from pcsx.shell.services.vm.commands.level import command
 
 __all__ = ["command"]

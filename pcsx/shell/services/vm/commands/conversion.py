@@ -4,8 +4,6 @@ The scheduler treats the new agent as the successor of the old one (`cib.agents.
 probes the guest with it instead of restarting the guest.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
@@ -24,7 +22,7 @@ from pcsx.shell.nodes.readiness import check_start_readiness
 from pcsx.shell.output.running import nodes_of, read_now
 from pcsx.shell.services.vm.commands import definitions
 
-_Params = Mapping[str, str]
+type _Params = Mapping[str, str]
 
 _TRANSLATED: Final = (
     "config",

@@ -4,8 +4,6 @@ A wrong UUID would hide a running guest from its agent, and the cluster would st
 on the same disks. So every doubt here is an error that `--force` does not override.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The `vm` command group. The cluster stores the definitions of guests for all hosts."""
 
-from __future__ import annotations
-
 from pcsx.catalog.vm import VIRTUAL_DOMAIN, VM_AGENT
 from pcsx.change.intent import Intent
 from pcsx.cib.document import Cib
@@ -11,6 +9,13 @@ from pcsx.shell.base.files import read_text
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 from pcsx.text.redact import HIDDEN
+lazy from pcsx.services.vm.agent.definition import memory_mib
+lazy from pcsx.services.vm.domain_xml import indented_xml, masked_xml, unmasked_xml
+lazy from pcsx.shell.nodes.readiness import check_start_readiness
+lazy from pcsx.shell.nodes.transient import set_transient, transient_value
+lazy from pcsx.shell.output.running import nodes_of, read_now
+lazy from pcsx.shell.services.vm.commands import definitions
+lazy from pcsx.shell.services.vm.commands.conversion import convert_guests
 
 command = CommandGroup(
     "vm",
@@ -49,8 +54,6 @@ def show(run: Run, words: list[str]) -> None:
     Example:
         pcsx vm show vm1
     """
-    from pcsx.services.vm.domain_xml import indented_xml, masked_xml
-
     params = _parameters(run.cib(), words[0])
     xml = params.get("definition", "")
     xml = indented_xml(xml if run.flag("show-secrets") else masked_xml(xml))
@@ -69,10 +72,6 @@ def define(run: Run, words: list[str]) -> None:
     Example:
         pcsx vm define vm1 vm1.xml
     """
-    from pcsx.services.vm.domain_xml import unmasked_xml
-    from pcsx.shell.nodes.readiness import check_start_readiness
-    from pcsx.shell.services.vm.commands import definitions
-
     id, path = words
     params = _parameters(run.cib(), id)
     xml = definitions.checked_definition(path, read_text(path))
@@ -103,10 +102,6 @@ def define(run: Run, words: list[str]) -> None:
 
 def _publish_size(run: Run, id: str, xml: str) -> None:
     """Correct the guest's size on the hosts that do not run it, whose agents are not called."""
-    from pcsx.services.vm.agent.definition import memory_mib
-    from pcsx.shell.nodes.transient import set_transient, transient_value
-    from pcsx.shell.output.running import nodes_of, read_now
-
     name = f"pcsx-memory-{id}"
     hosts = nodes_of(run.cib(), id)
     for node in read_now(run.cib()).nodes:
@@ -125,7 +120,5 @@ def convert(run: Run, words: list[str]) -> None:
     Example:
         pcsx vm convert vm1 --wait
     """
-    from pcsx.shell.services.vm.commands.conversion import convert_guests
-
     run.live_only("it reads the guests' definitions on the nodes")
     convert_guests(run, words)

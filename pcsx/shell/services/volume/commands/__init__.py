@@ -1,7 +1,5 @@
 """`pcsx volume`: show and operate the volumes that `pcsx recipe app ... data=` creates."""
 
-from __future__ import annotations
-
 from pcsx.shell.services.volume.commands.level import command
 
 __all__ = ["command"]

@@ -1,7 +1,5 @@
 """`volume grow`, `relocate`, `rebuild` and `promote`. Each makes a request, and the agents act."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 from pcsx.cib.document import Cib

@@ -1,7 +1,5 @@
 """The `volume` command group. Its subcommands are in the other modules of this package."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from pcsx.shell.core.words import CommandGroup

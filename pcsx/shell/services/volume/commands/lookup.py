@@ -1,7 +1,5 @@
 """Find the volume that a command names, and what its instances report."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Mapping
 from datetime import UTC, datetime
@@ -35,7 +33,7 @@ class InstanceStatus(NamedTuple):
         return (self.health.replica or {}).get("volume")
 
 
-Instances = Mapping[str, InstanceStatus]
+type Instances = Mapping[str, InstanceStatus]
 
 
 def find_volume(cib: Cib, id: str = "") -> ConfiguredVolume:

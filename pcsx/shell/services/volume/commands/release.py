@@ -4,8 +4,6 @@ The service and the volume are stopped by temporary changes, and the volume is n
 if the command dies before its one lasting commit, the cluster starts both again as they were.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress

@@ -1,7 +1,5 @@
 """`volume status`: the copies of each volume, its space, its verification and its originals."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import UTC, datetime
 from typing import Literal, TypedDict

@@ -1,7 +1,5 @@
 """`volume verify`: have the primary compare the copies now, and report the result."""
 
-from __future__ import annotations
-
 from pcsx.cib.edit import nodes
 from pcsx.cib.properties.attributes import permanent_attributes
 from pcsx.errors import Failed

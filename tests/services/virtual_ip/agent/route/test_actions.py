@@ -1,7 +1,5 @@
 """The agent `move-address`, with a command and an OCF agent whose API is a directory."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess
