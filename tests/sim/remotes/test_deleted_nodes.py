@@ -3,7 +3,7 @@
 import pytest
 
 from pcsx.daemon.state.ledger import Ledger
-from pcsx.protocol import RemoteRecord
+from pcsx.protocol import NodeKeyRotate, RemoteRecord
 from tests.sim.configurations import EXCLUSIVE, RESOURCES
 from tests.sim.outages import UNFENCED, answer_to, problems_on
 from tests.sim.remotes.world import RemoteCluster
@@ -67,6 +67,25 @@ def test_deleted_node_is_reconnected_and_drained(typed, kind, deleted):
 
     await_recovery(typed, cluster)
     assert len(cluster.active("vm")) == (kind == "guest")
+
+
+@pytest.mark.parametrize(("kind", "deleted"), [("guest", "vm-meta"), ("remote", "n4")])
+def test_deleted_node_is_drained_although_it_does_not_know_its_caller(typed, kind, deleted):
+    cluster = serving(kind, UNFENCED)
+    delete_in_maintenance(typed, cluster, deleted)
+    host = cluster.host_of("n4").id
+    cluster.kill(host)
+    cluster.boot(host)
+    cluster.run(10_000)
+
+    # After two rotations, a member is as unknown to the node as one that has joined since.
+    dc = cluster.machine_of(cluster.machines[1].member.cluster_state.dc)
+    caller = cluster.active("vm")[0] if kind == "guest" else dc.name
+    for _ in range(2):
+        assert "ok" in answer_to(cluster, 1, NodeKeyRotate(caller))
+        cluster.run(100)
+
+    await_recovery(typed, cluster)
 
 
 @pytest.mark.parametrize(("kind", "deleted"), [("guest", "vm"), ("remote", "n4")])

@@ -9,7 +9,8 @@ through a relaying member, and the first answer wins. `remote/wire_format.py` li
 A DC without quorum cannot start connections, so it tells all remote nodes what to stop.
 
 A node that was absent when the DC joined or rotated its key refuses the DC. The other members
-therefore send it the ring's configuration, and a refused member tries its former key next.
+therefore send it the ring's configuration, and a refused member tries its former key next. All
+members do the same for a deleted node that has to be drained (`controller/hold_probes.py`).
 """
 
 from collections.abc import Iterator, Mapping
@@ -97,7 +98,27 @@ class AbsentRemotes:
             return [
                 remote for remote in remotes if remote.key and remote.name in cluster_state.implied
             ]
-        return [remote for remote in cluster_state.remotes if cluster_state.is_absent(remote.id)]
+        return [
+            remote
+            for remote in cluster_state.remotes
+            if cluster_state.is_absent(remote.id) or self._awaits_drain(remote)
+        ]
+
+    def _awaits_drain(self, remote: RemoteEntry) -> bool:
+        """Return whether a member has to reconnect the deleted *remote* to drain it."""
+        state = self._cluster_state
+        if remote.name not in state.ledger.remotes.deleted:
+            return False
+
+        node = state.node_table.nodes.get(remote.id)
+        is_connected = node is not None and node.present
+        return not is_connected and any(claim.node == remote.id for claim in state.ledger.claims)
+
+    def _connection_params(self, remote: RemoteEntry) -> dict[str, str]:
+        state = self._cluster_state
+        if (deleted := state.ledger.remotes.deleted.get(remote.name)) is not None:
+            return dict(deleted.params)
+        return state.implied[remote.name].params
 
     def poll(self, now: Now) -> list[ConnectionEffect]:
         """Call all absent remote nodes, and those removed ones that have not answered."""
@@ -124,7 +145,7 @@ class AbsentRemotes:
         former_identity = self._credentials.former_identity()
 
         for remote in absent:
-            address = address_of(remote.name, self._cluster_state.implied[remote.name].params)
+            address = address_of(remote.name, self._connection_params(remote))
             if question := self._question_for(remote, now):
                 question = {**question, **config_fields(self._ring)}
                 for numbers in paths:
@@ -146,6 +167,9 @@ class AbsentRemotes:
             if state.awaits_leader:
                 return None
             return {"ask": "deadlines", "deadlines": self._deadlines(remote.id, now)}
+        if self._awaits_drain(remote):  # the call only has to deliver the ring's configuration
+            return {"ask": "present", "over": 0}
+
         pause_ms = duration_ms_of(state.implied[remote.name].params.get("reconnect_interval"))
         # A negative time means that the clock was set back, which must not prolong the pause.
         absent_s = now.wall_s - state.node_table.nodes[remote.id].since_s
@@ -224,7 +248,8 @@ class AbsentRemotes:
         answer = result.message or {}
         if "error" in answer:
             self._refusing.add(remote.id)
-        if "present" in answer and self._cluster_state.in_charge:
+        is_deleted = remote.name in self._cluster_state.ledger.remotes.deleted
+        if "present" in answer and self._cluster_state.in_charge and not is_deleted:
             effects.append(Report(RemoteBack(remote.id)))
             for stream, (called, other) in list(self._calls.items()):
                 if called == remote and other is not call:
