@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from pcsx.catalog.model import Provides, ServiceAgent, ServiceDescription
+from pcsx.catalog.model import LeaseScope, Provides, ServiceAgent, ServiceDescription
 
 SERVICE: Final = ServiceDescription(
     agents=(
@@ -12,6 +12,7 @@ SERVICE: Final = ServiceDescription(
             port=None,
             provides=Provides.ANYTHING,
             is_found_by_id=True,
+            lease_scope=LeaseScope.PROCESSES,
             program="agent/__main__.py",
             is_killable=True,
             runs_command=True,

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from pcsx.catalog.model import Provides, ServiceAgent, ServiceDescription
+from pcsx.catalog.model import LeaseScope, Provides, ServiceAgent, ServiceDescription
 
 AGENT: Final = ServiceAgent(
     "ocf:pcsx:backup",
@@ -10,6 +10,7 @@ AGENT: Final = ServiceAgent(
     port=None,
     provides=Provides.NOTHING,
     is_found_by_id=True,
+    lease_scope=LeaseScope.PROCESSES,
     program="runner/__main__.py",
     is_killable=True,
     is_scheduled=True,

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from pcsx.catalog.model import Provides, ServiceAgent, ServiceDescription
+from pcsx.catalog.model import LeaseScope, Provides, ServiceAgent, ServiceDescription
 
 _AGENT: Final = ServiceAgent(
     "ocf:pcsx:compose",
@@ -10,6 +10,7 @@ _AGENT: Final = ServiceAgent(
     port=None,
     provides=Provides.ANYTHING,
     is_found_by_id=False,
+    lease_scope=LeaseScope.PROCESSES,
     program="agent/__main__.py",
     is_killable=True,
     kills_extra_copies=True,

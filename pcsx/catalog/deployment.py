@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from pcsx.catalog.model import Provides, ServiceAgent, ServiceDescription
+from pcsx.catalog.model import LeaseScope, Provides, ServiceAgent, ServiceDescription
 
 AGENT: Final = ServiceAgent(
     "ocf:pcsx:deployment",
@@ -11,6 +11,7 @@ AGENT: Final = ServiceAgent(
     # A standby has all of it in advance, so it excuses no missing file.
     provides=Provides.NOTHING,
     is_found_by_id=False,
+    lease_scope=LeaseScope.PROCESSES,
     program="agent/__main__.py",
     is_killable=True,
     installs_code=True,

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import Final
 
-from pcsx.catalog.model import Provides, ServiceAgent, ServiceDescription
+from pcsx.catalog.model import LeaseScope, Provides, ServiceAgent, ServiceDescription
 
 _TIMER_PROPERTIES: Final = "LoadState,Unit,TimersCalendar,TimersMonotonic,RandomizedDelayUSec"
 TIMER_QUERY: Final = ("systemctl", "show", f"--property={_TIMER_PROPERTIES}", "{}")
@@ -20,6 +20,7 @@ _JOB: Final = ServiceAgent(
     port=None,
     provides=Provides.NOTHING,
     is_found_by_id=True,
+    lease_scope=LeaseScope.PROCESSES,
     program="runner/__main__.py",
     is_killable=True,
     is_scheduled=True,

@@ -39,6 +39,19 @@ class Provides(Enum):
     ANYTHING = auto()
 
 
+class LeaseScope(Enum):
+    """What the kernel must silence when a node's lease ends, so that another can take over."""
+
+    UNKNOWN = auto()
+    """A packet filter may not be enough, so a takeover needs fencing."""
+    PROCESSES = auto()
+    """All that a successful stop would end: its units, containers or other processes."""
+    ADDRESS = auto()
+    """The virtual IP in its `address_parameter`."""
+    NOTHING = auto()
+    """It only observes, or it has its own protection against a former primary."""
+
+
 class ServiceAgent(NamedTuple):
     """A resource agent or a systemd unit that runs a service.
 
@@ -74,6 +87,8 @@ class ServiceAgent(NamedTuple):
     is_lock_manager: bool = False
     """Whether it is the distributed lock manager (DLM), which waits for each fencing."""
 
+    lease_scope: LeaseScope = LeaseScope.UNKNOWN
+    """What must be silenced, if the end of a node's lease can replace fencing."""
     program: str = ""
     """For a bundled agent, its file in the service's folder."""
     is_preloaded: bool = False

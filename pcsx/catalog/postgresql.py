@@ -4,7 +4,7 @@ import re
 from collections.abc import Mapping
 from typing import Final
 
-from pcsx.catalog.model import Provides, ServiceAgent, ServiceDescription
+from pcsx.catalog.model import LeaseScope, Provides, ServiceAgent, ServiceDescription
 
 
 def debian_cluster(data: str) -> tuple[str, str] | None:
@@ -36,6 +36,7 @@ AGENT: Final = ServiceAgent(
     provides=Provides.DATA,
     is_found_by_id=False,
     related_types=r"postgres\w*|patroni",
+    lease_scope=LeaseScope.PROCESSES,
     program="agent/__main__.py",
     is_killable=True,
     is_preloaded=True,

@@ -4,7 +4,7 @@ import re
 from collections.abc import Mapping
 from typing import Final
 
-from pcsx.catalog.model import Provides, ServiceAgent, ServiceDescription
+from pcsx.catalog.model import LeaseScope, Provides, ServiceAgent, ServiceDescription
 
 
 def find_redis_units(params: Mapping[str, str]) -> tuple[str, ...]:
@@ -27,6 +27,7 @@ SERVICE: Final = ServiceDescription(
             is_found_by_id=False,
             find_packaged_units=find_redis_units,
             related_types="redis|valkey",
+            lease_scope=LeaseScope.PROCESSES,
             program="agent/__main__.py",
             is_killable=True,
             is_preloaded=True,

@@ -3,11 +3,16 @@
 from collections.abc import Mapping
 from typing import Final
 
-from pcsx.catalog.model import Provides, ServiceAgent, ServiceDescription
+from pcsx.catalog.model import LeaseScope, Provides, ServiceAgent, ServiceDescription
 
 
 def _stateless(name: str, provides: Provides) -> ServiceAgent:
     return ServiceAgent(name, keeps_data=False, port=None, provides=provides, is_found_by_id=False)
+
+
+def _without_effect(name: str) -> ServiceAgent:
+    """Return an agent that changes nothing that another machine could notice."""
+    return _stateless(name, Provides.NOTHING)._replace(lease_scope=LeaseScope.NOTHING)
 
 
 def _stateful(
@@ -101,17 +106,17 @@ _NETWORK: Final = (
     _stateless("ocf:heartbeat:ipsec", Provides.NETWORK),
 )
 _INERT: Final = (
-    _stateless("ocf:heartbeat:Delay", Provides.NOTHING),
-    _stateless("ocf:heartbeat:Dummy", Provides.NOTHING),
+    _without_effect("ocf:heartbeat:Delay"),
+    _without_effect("ocf:heartbeat:Dummy"),
     _stateless("ocf:heartbeat:IPsrcaddr", Provides.NOTHING),
     _stateless("ocf:heartbeat:MailTo", Provides.NOTHING),
     _stateless("ocf:heartbeat:SendArp", Provides.NOTHING),
-    _stateless("ocf:heartbeat:Stateful", Provides.NOTHING),
-    _stateless("ocf:heartbeat:ethmonitor", Provides.NOTHING),
+    _without_effect("ocf:heartbeat:Stateful"),
+    _without_effect("ocf:heartbeat:ethmonitor"),
     _stateless("ocf:heartbeat:portblock", Provides.NOTHING),
-    _stateless("ocf:pacemaker:ping", Provides.NOTHING),
-    _stateless("ocf:pcsx:checker", Provides.NOTHING)._replace(is_killable=True),
-    _stateless("ocf:pcsx:dummy", Provides.NOTHING),
+    _without_effect("ocf:pacemaker:ping"),
+    _without_effect("ocf:pcsx:checker")._replace(is_killable=True),
+    _without_effect("ocf:pcsx:dummy"),
 )
 _FOUND_BY_ID: Final = (
     _found_by_id("AoEtarget", unless="pid", keeps_data=True),

@@ -5,7 +5,14 @@ from collections.abc import Callable
 from importlib import import_module
 from typing import Final
 
-from pcsx.catalog.model import AgentKey, Provides, ServiceAgent, ServiceDescription, parse_key
+from pcsx.catalog.model import (
+    AgentKey,
+    LeaseScope,
+    Provides,
+    ServiceAgent,
+    ServiceDescription,
+    parse_key,
+)
 
 _FOLDERS: Final = (
     "app",
@@ -131,6 +138,7 @@ CONTAINER_AGENTS: Final = {
 }
 """The folder of each agent that runs containers."""
 AGENTS_WITH_PROTECTED_RECORDS: Final = _select(lambda agent: agent.has_protected_records)
+_LEASE_SCOPES: Final = {agent.key: agent.lease_scope for agent in AGENTS}
 
 RECORD_PREFIXES: Final = tuple(filter(None, (known.record_prefix for known in SERVICES.values())))
 SERVICE_QUERIES: Final = {
@@ -141,3 +149,17 @@ SERVICE_QUERIES: Final = {
 def provided_by(type_: str) -> Provides:
     """Return what a resource whose agent has this type gives to those that start after it."""
     return _PROVIDED_BY_TYPE.get(type_, Provides.ANYTHING)
+
+
+def lease_scope_of(agent: AgentKey) -> LeaseScope:
+    """Return what the end of a node's lease must silence for a resource of *agent*."""
+    standard, _, type_ = agent
+    if standard == "stonith":
+        return LeaseScope.NOTHING
+
+    # The kernel does the work of these units, and no process of theirs.
+    if standard == "systemd":
+        is_in_kernel = type_.endswith((".mount", ".automount", ".swap", ".device"))
+        return LeaseScope.UNKNOWN if is_in_kernel else LeaseScope.PROCESSES
+
+    return _LEASE_SCOPES.get(agent, LeaseScope.UNKNOWN)

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from pcsx.catalog.model import Provides, ServiceAgent, ServiceDescription
+from pcsx.catalog.model import LeaseScope, Provides, ServiceAgent, ServiceDescription
 
 
 def _address(name: str, parameter: str, provides: Provides) -> ServiceAgent:
@@ -13,6 +13,7 @@ def _address(name: str, parameter: str, provides: Provides) -> ServiceAgent:
         provides=provides,
         is_found_by_id=False,
         address_parameter=parameter,
+        lease_scope=LeaseScope.ADDRESS if provides is Provides.ADDRESS else LeaseScope.UNKNOWN,
     )
 
 
@@ -25,6 +26,7 @@ SERVICE: Final = ServiceDescription(
             provides=Provides.ADDRESS,
             is_found_by_id=False,
             address_parameter="ip",
+            lease_scope=LeaseScope.ADDRESS,
             program="agent/__main__.py",
             is_preloaded=True,
         ),

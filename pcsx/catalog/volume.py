@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from pcsx.catalog.model import Provides, ServiceAgent, ServiceDescription
+from pcsx.catalog.model import LeaseScope, Provides, ServiceAgent, ServiceDescription
 
 AGENT: Final = ServiceAgent(
     "ocf:pcsx:volume",
@@ -10,6 +10,7 @@ AGENT: Final = ServiceAgent(
     port=None,
     provides=Provides.MOUNT,
     is_found_by_id=False,
+    lease_scope=LeaseScope.NOTHING,
     program="agent/__main__.py",
     is_killable=True,
     is_preloaded=True,

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import Final
 
-from pcsx.catalog.model import Provides, ServiceAgent, ServiceDescription
+from pcsx.catalog.model import LeaseScope, Provides, ServiceAgent, ServiceDescription
 
 APACHE_CONFIGS: Final = (
     "/etc/apache2/httpd.conf",
@@ -33,6 +33,7 @@ def _server(name: str, provides: Provides) -> ServiceAgent:
         provides=provides,
         is_found_by_id=False,
         is_web_server=True,
+        lease_scope=LeaseScope.PROCESSES,
     )
 
 

@@ -14,6 +14,7 @@ from datetime import datetime
 
 from pcsx.agents.invoke import Host
 from pcsx.agents.types import Invocation
+from pcsx.catalog.model import AgentKey
 from pcsx.cib.document import Cib
 from pcsx.cib.state.status import Situation
 from pcsx.common.lean import dataclass
@@ -68,6 +69,43 @@ class Kill:
     """Kill the child's process group at once; `ChildExited` follows if there was a `Spawn`."""
 
     child: int
+
+
+@dataclass(frozen=True, slots=True)
+class LeasedResource:
+    """A primitive whose processes or address the lease must cover on this node."""
+
+    id: str
+    agent: AgentKey
+    params: tuple[tuple[str, str], ...]
+
+
+@dataclass(frozen=True, slots=True)
+class CoverResources:
+    """Put the lease's filter on *resources*, and on no others, now and at each of their starts.
+
+    `CoverageChecked` answers, and follows again whenever its content changes.
+    """
+
+    resources: tuple[LeasedResource, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class FreezeServices:
+    """Freeze the processes of the covered resources, because the lease has ended."""
+
+
+@dataclass(frozen=True, slots=True)
+class ThawServices:
+    """Let the frozen processes go on, because the lease is back and nobody has taken over."""
+
+
+@dataclass(frozen=True, slots=True)
+class DiscardServices:
+    """Silence the covered resources that are running now for good, and kill their processes.
+
+    `ServicesDiscarded` answers once no later lease can let a packet of theirs out.
+    """
 
 
 @dataclass(frozen=True, slots=True)
@@ -538,6 +576,10 @@ Effect = (
     | Spawn
     | LoadAgent
     | Kill
+    | CoverResources
+    | FreezeServices
+    | ThawServices
+    | DiscardServices
     | PlanTransition
     | PrepareLoss
     | ComputeStatus

@@ -10,6 +10,7 @@ from typing import Any
 from pcsx.agents.types import Exit
 from pcsx.common.fencing_hardware import FencingHardware
 from pcsx.common.lean import dataclass
+from pcsx.common.lease_model import LeaseGap, StoredDeadline
 from pcsx.common.readiness_model import DiskFault
 from pcsx.common.status_model import StateReply
 from pcsx.daemon.state.ledger import Ledger
@@ -100,6 +101,23 @@ class UnitChanged:
 
     unit: str
     state: str
+
+
+@dataclass(frozen=True, slots=True)
+class CoverageChecked:
+    """The answer to `CoverResources`: what the end of the lease would not silence here.
+
+    *deadline* is what the filters had before this run of the daemon changed it, or None if this
+    machine cannot have filters. *gaps* has the ids of primitives, sorted, each with its reason.
+    """
+
+    deadline: StoredDeadline | None
+    gaps: tuple[tuple[str, LeaseGap], ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class ServicesDiscarded:
+    """The answer to `DiscardServices`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -355,6 +373,8 @@ Event = (
     | KeysWritten
     | ChildExited
     | UnitChanged
+    | CoverageChecked
+    | ServicesDiscarded
     | Crashed
     | Load
     | Planned

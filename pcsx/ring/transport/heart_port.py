@@ -7,6 +7,7 @@ frames in `frames.py`.
 
 from pcsx.common.fencing_hardware import WatchdogSearch
 from pcsx.common.lean import dataclass
+from pcsx.common.lease_model import StoredDeadline
 from pcsx.ring.cipher_suites import CipherSuite
 from pcsx.ring.config import Address
 from pcsx.ring.port import Note
@@ -128,6 +129,13 @@ class ResetWithoutWatchdog:
     """Reset this machine at once, because its watchdog should have fired by now."""
 
 
+@dataclass(frozen=True, slots=True)
+class StoreDeadline:
+    """Give the kernel's filters the end of this node's lease, before any later effect."""
+
+    deadline: StoredDeadline
+
+
 type HeartEffect = (
     SendDatagram
     | ReportToBrain
@@ -137,5 +145,6 @@ type HeartEffect = (
     | PetWatchdog
     | DisarmWatchdog
     | ResetWithoutWatchdog
+    | StoreDeadline
     | Note
 )
