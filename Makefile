@@ -1,5 +1,10 @@
-# Each target sets up its own environment. Requires git, make, python3 (3.11 or later) and python3-venv.
-PYTHON ?= python3
+# Each target sets up its own environment. Requires git, make and Python 3.15 with venv.
+IS_RECENT := -c 'import sys; sys.exit(sys.version_info < (3, 15))'
+ifndef PYTHON
+PYTHON := $(shell python3 $(IS_RECENT) 2>/dev/null && echo python3 || echo python3.15)
+endif
+NO_PYTHON := { echo "pcsx needs Python 3.15. Get it with 'uv python install 3.15' or from python.org, \
+and run make again, if necessary with PYTHON=/path/to/python3.15" >&2; exit 1; }
 VENV := .venv
 BIN := $(VENV)/bin
 STAMP := $(VENV)/.installed
@@ -35,7 +40,7 @@ PREFIX ?= /opt/pcsx
 # release its sources.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: help setup compiled demo test lint tests test-longer test-live test-machines storm qualify mutants bench generated docs deb rpm install uninstall onefile try-onefile checksums clean
+.PHONY: help python setup compiled demo test lint tests test-longer test-live test-machines storm qualify mutants bench generated docs runtime deb rpm install uninstall onefile try-onefile checksums clean
 
 help:
 	@echo "make demo       demonstrate a failover in a three-node cluster on loopback"
@@ -47,7 +52,7 @@ help:
 	@echo "make qualify    run every test on the current commit, as before a release (needs root)"
 	@echo "make mutants    check that the quick tests notice faults in the modules that safety depends on"
 	@echo "make deb        build dist/pcsx_*.deb for Debian 12 and later"
-	@echo "make rpm        build dist/pcsx-*.rpm for EL9, EL10, SLES 15 and 16 (select with SYSTEMS=el9)"
+	@echo "make rpm        build dist/pcsx-*.rpm for RHEL 9, SLES 15 and later"
 	@echo "make install    install pcsx in /opt/pcsx, plus units and man pages, on any distribution (needs root)"
 	@echo "make uninstall  uninstall pcsx, but keep the settings and cluster state (needs root)"
 	@echo "make onefile    build dist/pcsx, a standalone binary that needs no Python"
@@ -57,16 +62,23 @@ help:
 	@echo "make docs       build the manual as a searchable site in build/site"
 	@echo "make bench      benchmark pcsx against comparable tools (some benchmarks need root)"
 
+python:
+	@$(PYTHON) $(IS_RECENT) 2>/dev/null || $(NO_PYTHON)
+
 setup: $(STAMP)
 
+# An environment of an older Python is replaced.
+CREATE_VENV = $(BIN)/python $(IS_RECENT) 2>/dev/null || \
+	{ $(PYTHON) $(IS_RECENT) 2>/dev/null || $(NO_PYTHON); $(PYTHON) -m venv --clear $(VENV); }
+
 $(STAMP): pyproject.toml
-	$(PYTHON) -m venv $(VENV)
+	@$(CREATE_VENV)
 	$(BIN)/pip install --quiet --disable-pip-version-check --editable '.[dev]'
 	@touch $(STAMP)
 
 # The demo needs none of the development tools, which take 200 MB.
-$(BIN)/pcsx:
-	$(PYTHON) -m venv $(VENV)
+$(BIN)/pcsx: pyproject.toml
+	@$(CREATE_VENV)
 	$(BIN)/pip install --quiet --disable-pip-version-check --editable '.[web]'
 
 # The tests start many daemons at once, and each would otherwise compile the sources.
@@ -107,7 +119,7 @@ test-live: compiled
 test-machines: compiled
 	./.ci/install-live
 	./.ci/install user-mode-linux mmdebstrap debian-archive-keyring dlm-controld gfs2-utils ocfs2-tools ansible-core
-	$(if $(IN_GATE),,./.ci/install $(EMULATOR) binutils e2fsprogs gcc libc6-dev rclone restic rpm)
+	$(if $(IN_GATE),,./.ci/install $(EMULATOR) e2fsprogs rclone restic rpm)
 	$(PYTEST) -n $(MACHINE_LABS) --dist loadfile -m "$(LIVE)" \
 		--ignore=$(EMULATED_CLUSTER) tests/machines
 	$(if $(IN_GATE),,$(PYTEST) -m live $(EMULATED_CLUSTER))
@@ -116,7 +128,7 @@ storm: compiled
 	./.ci/install e2fsprogs iproute2 nftables util-linux
 	PATH="$(CURDIR)/$(BIN):$$PATH" $(BIN)/python -m tests.storm $(STORM)
 
-qualify:
+qualify: python
 	@$(PYTHON) -B -m tests.qualify $(STEPS)
 
 $(VENV)/.installed-mutants: $(STAMP)
@@ -136,35 +148,37 @@ generated: setup
 docs: setup
 	$(BIN)/mkdocs build --strict
 
-deb:
-	@./debian/build
+# `make deb rpm onefile` builds the runtime once. It is never reused, since its parts get fixes.
+BUILD := build/runtime
+BINARY := dist/pcsx
 
-rpm:
-	@$(PYTHON) contrib/rpm/build.py $(SYSTEMS)
+runtime: python
+	@rm -rf $(BUILD)
+	@$(PYTHON) contrib/runtime/build.py $(BUILD)
+
+deb: runtime
+	@PYTHON=$(PYTHON) ./debian/build $(BUILD) dist
+
+rpm: runtime
+	@$(PYTHON) contrib/rpm/build.py $(BUILD) dist
+
+onefile: runtime
+	@$(PYTHON) contrib/onefile/build.py $(BUILD) $(BINARY)
 
 # Build from a copy, so that the build does not leave root-owned files in the source tree.
 COPY = copy=$$(mktemp -d) && trap 'rm -rf "$$copy"' EXIT && cp -r $(SOURCES) "$$copy"
-SOURCES := README.md LICENSE pyproject.toml setup.cfg completions contrib man pcsx
+SOURCES := README.md LICENSE pyproject.toml completions contrib man pcsx
 
-install:
-	@$(PYTHON) -c 'import ensurepip, sys; sys.exit(sys.version_info < (3, 11))' || \
-		{ echo "Python 3.11 or later with venv is required (on Debian: apt install python3-venv)." \
-		"To use a different interpreter, run: make install PYTHON=python3.12" >&2; exit 1; }
+# An environment of an older Python keeps its links and its modules, for the running daemon.
+install: python
 	./contrib/packaging/pause
 	$(PYTHON) -m venv $(PREFIX)
-	@$(COPY) && $(PREFIX)/bin/pip install --quiet --disable-pip-version-check "$${copy}[web]"
+	@$(COPY) && $(PREFIX)/bin/python3.15 -m pip install --quiet --disable-pip-version-check "$${copy}[web]"
 	$(PREFIX)/bin/pcsx install-unit
 
 uninstall:
 	$(PREFIX)/bin/pcsx install-unit --remove
 	rm -rf $(PREFIX)
-
-BINARY := dist/pcsx
-onefile:
-	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' || \
-		{ echo "Python 3.11 or later is required (on Debian: apt install python3)." \
-		"To use a different interpreter, run: make onefile PYTHON=python3.12" >&2; exit 1; }
-	@$(COPY) && $(PYTHON) contrib/onefile/build.py "$$copy" $(BINARY)
 
 try-onefile:
 	@./contrib/onefile/try $(abspath $(BINARY)) $(VERSION)

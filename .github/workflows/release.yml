@@ -8,7 +8,7 @@ permissions:
   contents: read
 
 jobs:
-  binary:
+  build:
     strategy:
       matrix:
         include:
@@ -20,35 +20,23 @@ jobs:
       FILE: dist/pcsx-${{ matrix.machine }}
     steps:
       - uses: actions/checkout@v4
+      - uses: actions/setup-python@v5
+        with:
+          python-version-file: .python-version
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
-      - run: make onefile BINARY="$FILE"
+      - run: sudo ./.ci/install debhelper rpm
+      - run: make onefile deb rpm BINARY="$FILE"
       - run: make try-onefile BINARY="$FILE" VERSION="${GITHUB_REF_NAME#v}"
       - uses: actions/upload-artifact@v4
         with:
           name: ${{ matrix.machine }}
-          path: ${{ env.FILE }}
-          if-no-files-found: error
-
-  packages:
-    runs-on: ubuntu-24.04
-    # The oldest system that the deb supports. It can build the rpms too.
-    container: debian:12
-    timeout-minutes: 30
-    steps:
-      # Without git, the checkout has no commit, and the packages get the plain version.
-      - uses: actions/checkout@v4
-      - run: ./.ci/install ca-certificates debhelper dh-python dpkg-dev make python3-pip python3-setuptools rpm
-      - run: make deb rpm
-      - uses: actions/upload-artifact@v4
-        with:
-          name: packages
           path: dist/
           if-no-files-found: error
 
   publish:
-    needs: [binary, packages]
+    needs: build
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     permissions:

@@ -1,8 +1,10 @@
 # Built by build.py (`make rpm`), which prepares the files and defines the macros named pcsx_*.
 
-# The build machine's Python is not the target's, so modules are compiled during the installation.
+# The files are stripped and compressed already.
 %global __os_install_post %{nil}
-%global _binary_payload w6.gzdio
+%global debug_package %{nil}
+%global _build_id_links none
+%global _binary_payload w1.gzdio
 # In FIPS mode rpm rejects MD5 digests.
 %global _binary_filedigest_algorithm 8
 %global _docdir /usr/share/doc
@@ -15,11 +17,11 @@ Summary:        High-availability cluster manager
 License:        %{pcsx_license}
 Group:          System Environment/Daemons
 Packager:       pcsx developers <pcsx@example.org>
-BuildArch:      noarch
 AutoReqProv:    no
-%include %{pcsx_dependencies}
+%include %{pcsx_bundled}
 Requires(post): /usr/sbin/groupadd /usr/sbin/useradd
-Requires:       findutils sed
+Requires:       coreutils gzip sed tar
+Requires:       libc.so.6(GLIBC_2.28)(64bit) libgcc_s.so.1()(64bit)
 Recommends:     resource-agents
 
 %description
@@ -52,11 +54,11 @@ if [ "$1" = 0 ]; then
     # under another name or without its watchdog, so the next scriptlet restores it.
     [ ! -f /etc/pcsx/pcsx.toml ] || ln -f /etc/pcsx/pcsx.toml /etc/pcsx/.pcsx.toml.kept || :
 fi
-# rpm would leave behind any directory that contains compiled modules.
-find /usr/lib/pcsx -name __pycache__ -prune -exec rm -rf {} + || :
 
 %postun
 if [ "$1" = 0 ]; then
+    # rpm does not know the unpacked runtimes.
+    rm -rf /usr/lib/pcsx
     if [ -f /etc/pcsx/.pcsx.toml.kept ]; then
         [ ! /etc/pcsx/.pcsx.toml.kept -ef /etc/pcsx/pcsx.toml.rpmsave ] ||
             rm -f /etc/pcsx/pcsx.toml.rpmsave
@@ -65,9 +67,9 @@ if [ "$1" = 0 ]; then
     [ ! -d /run/systemd/system ] || systemctl daemon-reload || :
 fi
 
-# This runs after the previous version's files are removed, so the new daemon cannot import them.
+# Not earlier, because the scriptlet of 0.8 deletes all compiled modules in /usr/lib/pcsx.
 %posttrans
-/usr/lib/pcsx/bin/python3 -I -m compileall -f -q /usr/lib/pcsx/lib || :
+/usr/share/pcsx/hooks unpack || exit
 /usr/share/pcsx/selinux-module add ||
     echo "pcsx: cannot load the SELinux module, so the daemon will not run in cluster_t" >&2
 /usr/share/pcsx/hooks restart

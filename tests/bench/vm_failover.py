@@ -21,9 +21,10 @@ from typing import Final
 
 from tests.bench.figures import compared
 from tests.bench.outage import AGENT, WELL_S
-from tests.machines.cluster import Cluster, package
+from tests.machines.cluster import Cluster
 from tests.machines.hosts import PACKAGES, SHARED, HypervisorHosts
 from tests.machines.rig import Machines, until
+from tests.packaging.builds import build_deb
 
 GOAL: Final = 0.3
 _GUEST: Final = 90
@@ -146,7 +147,7 @@ def main(runs: int) -> None:
     ours = []
     theirs = []
     with tempfile.TemporaryDirectory() as directory:
-        deb = package(Path(directory))
+        deb = build_deb(Path(directory))
         for _ in range(runs):
             ours.append(_measure(deb))
             print(f"  pcsx: {ours[-1]:.2f} s", flush=True)

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from tests.machines import readme
-from tests.machines.rig import NET, Machines, sh, until
+from tests.machines.rig import NET, Machines, until
 from tests.machines.watch import ran_twice
 
 ROOT: Final = Path(__file__).parents[2]
@@ -65,12 +65,6 @@ WantedBy=basic.target
 """
 
 
-def package(place: Path, sources: Path = ROOT) -> Path:
-    """Build the Debian package; return its file in *place*, where no other build replaces it."""
-    sh("make", "-C", sources, "deb")
-    return Path(shutil.copy(next((sources / "dist").glob("pcsx_*.deb")), place))
-
-
 class Cluster:
     """Daemons on all machines; `found` makes them one cluster with a web service and a database."""
 
@@ -84,7 +78,7 @@ class Cluster:
         """Install the package on the machines, or on those named, as a user does."""
         nodes = nodes or self.machines.nodes
         for node in nodes:
-            (self.machines.folder(node) / file.name).write_bytes(file.read_bytes())
+            shutil.copy(file, self.machines.folder(node))
         copied = f"rm -f /tmp/pcsx_*.deb && cp /host/{file.name} /tmp"
         self.machines.everywhere(f"{copied} && {readme.command('apt install /tmp/')}", nodes)
 

@@ -2,7 +2,6 @@
 
 import fcntl
 import os
-import shutil
 import time
 from collections.abc import Generator, Iterator
 from pathlib import Path
@@ -12,9 +11,10 @@ import pytest
 
 from tests.figures import Figure
 from tests.machines.bare import BareCluster
-from tests.machines.cluster import ROOT, Cluster, package
+from tests.machines.cluster import Cluster
 from tests.machines.images import image
-from tests.machines.rig import Machines, missing, sh
+from tests.machines.rig import Machines, missing
+from tests.packaging.builds import build_binary, build_deb
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
@@ -44,11 +44,7 @@ def binary(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The standalone binary that PCSX_ONEFILE names, or else one built from this checkout."""
     if built := os.environ.get("PCSX_ONEFILE"):
         return Path(built)
-    if not shutil.which("micromamba"):
-        pytest.skip("building the standalone binary needs micromamba")
-    target = tmp_path_factory.mktemp("onefile") / "pcsx"
-    sh("make", "-C", ROOT, "onefile", f"BINARY={target}")
-    return target
+    return build_binary(tmp_path_factory.mktemp("onefile"))
 
 
 @pytest.fixture(scope="session")
@@ -61,7 +57,7 @@ def deb(tmp_path_factory: pytest.TempPathFactory, figure: Figure) -> Path:
         if built := next(place.glob("pcsx_*.deb"), None):
             return built
         began = time.monotonic()
-        file = package(place)
+        file = build_deb(place)
     figure("set-up", "the package is built", time.monotonic() - began)
     return file
 

@@ -4,15 +4,17 @@ import fcntl
 import filecmp
 import os
 import shutil
+import sys
 from pathlib import Path
 from typing import Final
 
-from tests.machines.cluster import ROOT, package
+from tests.machines.cluster import ROOT
 from tests.machines.images import cached_directory, image
 from tests.machines.rig import sh
+from tests.packaging.builds import build_deb, digest_files
 
 RELEASE: Final = 13
-SITE_PACKAGES: Final = "/usr/lib/python3/dist-packages"
+SITE_PACKAGES: Final = "/usr/lib/pcsx/current/lib/python3.15/site-packages"
 NEWER_KERNEL: Final = os.environ.get("PCSX_TEST_KERNEL", "")
 """See tests/rigs/machines/README.md."""
 
@@ -40,11 +42,6 @@ s/-t hostfs -o /&hostfs=/
 """
 """A newer kernel has another name for its network card, and for the option of hostfs."""
 
-COMPILE: Final = f"""
-mount --bind "$code" "$root{SITE_PACKAGES}"
-chroot "$root" python3 -m compileall -q {SITE_PACKAGES}/pcsx
-"""
-
 
 def disk_image(packages: str) -> Path:
     """Return an ext4 image with *packages* and pcsx, whose code can be that of any checkout."""
@@ -68,18 +65,18 @@ def disk_image(packages: str) -> Path:
 
 
 def cached_package() -> Path:
-    """Return a Debian package that has this checkout's unit. Only its code can be out of date."""
+    """Return a Debian package that has this checkout's units. Only its code can be out of date."""
 
     def build(directory: Path) -> None:
         directory.mkdir()
-        package(directory)
+        build_deb(directory)
 
-    unit = (ROOT / "contrib/pcsx.service").read_text()
-    return next(cached_directory("unit-package", (unit,), build).glob("*.deb"))
+    inputs = digest_files("contrib/pcsx*", "contrib/packaging/*", "contrib/runtime/*")
+    return next(cached_directory("unit-package", (inputs,), build).glob("*.deb"))
 
 
-def compile_code(packages: str, checkout: Path = ROOT) -> Path:
-    """Return a directory with the checkout's `pcsx`, compiled for the machines' Python.
+def compile_code(checkout: Path = ROOT) -> Path:
+    """Return a directory with the checkout's `pcsx`, compiled.
 
     A file that has not changed since the last call keeps its time of modification.
     """
@@ -102,6 +99,5 @@ def compile_code(packages: str, checkout: Path = ROOT) -> Path:
                 copy.parent.mkdir(parents=True, exist_ok=True)
                 shutil.copy(checkout / source, copy)
 
-        variables = {"root": str(image(RELEASE, packages)), "code": str(code)}
-        sh("unshare", "--mount", "sh", "-ec", COMPILE, env=variables)
+        sh(sys.executable, "-m", "compileall", "-q", code / "pcsx")
     return code

@@ -27,10 +27,11 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
-from tests.machines.cluster import Cluster, package
+from tests.machines.cluster import Cluster
 from tests.machines.guest_image import PORT, guest_image, guest_xml
 from tests.machines.pages import fenced_cluster
 from tests.machines.rig import NET, Machines, until
+from tests.packaging.builds import build_deb
 from tests.rigs.libvirt import FakeLibvirt
 
 PACKAGES: Final = (
@@ -183,7 +184,7 @@ def main(verb: str = "", *words: str) -> int:
                 sys.exit(f"the hosts exist already in {machines.place}")
             stand_in = "--stand-in" in options
             directory = Path(tempfile.mkdtemp())
-            with hypervisor_cluster(package(directory), name, stand_in=stand_in):
+            with hypervisor_cluster(build_deb(directory), name, stand_in=stand_in):
                 if not stand_in and "--bare" not in options:
                     hosts.start_libvirt()
             shutil.rmtree(directory)

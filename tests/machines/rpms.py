@@ -1,7 +1,6 @@
-"""Our rpm for the test machines. Debian 13 has the Python of SLES 16, so that package runs."""
+"""What the test machines, which run Debian, need in order to install our rpm."""
 
 import shutil
-import sys
 import tempfile
 from pathlib import Path
 from typing import Final
@@ -10,8 +9,13 @@ import pytest
 
 from tests.machines.rig import sh
 
-ROOT: Final = Path(__file__).parents[2]
 SYSTEM_PROVIDES: Final = (
+    "libc.so.6(GLIBC_2.28)(64bit)",
+    "libgcc_s.so.1()(64bit)",
+    "coreutils",
+    "gzip",
+    "tar",
+    # For the rpm of 0.8.
     "python313",
     "python313-cryptography = 43",
     "python313-lxml = 5.4",
@@ -27,12 +31,6 @@ SYSTEM_PROVIDES: Final = (
 needs_rpmbuild: Final = pytest.mark.skipif(
     shutil.which("rpmbuild") is None, reason="needs rpm: make test-machines installs it"
 )
-
-
-def build_pcsx(place: Path, release: int = 1) -> Path:
-    """Build the package from this checkout into *place*, and return its file."""
-    options = (f"--release={release}", f"--output={place}")
-    return Path(sh(sys.executable, ROOT / "contrib/rpm/build.py", "sles16", *options).strip())
 
 
 def build_stub(

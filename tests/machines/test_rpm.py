@@ -11,6 +11,7 @@ from tests.machines import rpms
 from tests.machines.cluster import PATIENT, Cluster
 from tests.machines.playbook_support import PLAYBOOK, Site
 from tests.machines.rig import Machines, until
+from tests.packaging.builds import build_rpm, later_build
 
 pytestmark = [
     pytest.mark.live,
@@ -24,12 +25,10 @@ ROLE: Final = """
   roles: [{role: pcsx.cluster.install, pcsx_package: files/pcsx.rpm}]
 """
 LIKE_SUSE: Final = """
-cd /usr/lib/python3/dist-packages
-rm -rf click prompt_toolkit wcwidth tabulate pyghmi dateutil zeroconf ifaddr
 rm /usr/sbin/update-rc.d /usr/bin/deb-systemd-invoke
 rpm --install /host/system-1-1.noarch.rpm /host/pacemaker-cli-1-1.noarch.rpm
 """
-"""Leaves only cryptography and lxml to the system, and hides that dpkg manages the machine."""
+"""Hides that dpkg manages the machine."""
 IMPORTS: Final = "aiohttp.web, prompt_toolkit, pyghmi.ipmi.command, tabulate, zeroconf.asyncio"
 WEB_UI: Final = 'curl -fsSk -L -b "" "$(cat /var/lib/pcsx-web/web/link)"'
 
@@ -47,8 +46,8 @@ def cluster() -> Iterator[Cluster]:
 
 
 def test_rpm_is_installed_upgraded_removed_and_reinstalled(cluster: Cluster, tmp_path: Path):
-    first = rpms.build_pcsx(tmp_path / "1")
-    second = rpms.build_pcsx(tmp_path / "2", release=2)
+    first = build_rpm(tmp_path / "1")
+    second = build_rpm(tmp_path / "2", later_build(tmp_path), release=2)
     for package in (first, second):
         shutil.copy(package, cluster.machines.folder("n1"))
     install(cluster, first)
@@ -66,8 +65,7 @@ def install(cluster: Cluster, package: Path) -> None:
         "disabled",
     ]
     cluster.run("getent group pcsx && getent passwd pcsx-metrics")
-    cluster.run("ls /usr/lib/pcsx/lib/python3.13/site-packages/pcsx/__pycache__/cli.*.pyc")
-    cluster.run(f"/usr/lib/pcsx/bin/python3 -I -c 'import {IMPORTS}'")
+    cluster.run(f"/usr/lib/pcsx/current/bin/python3 -I -c 'import {IMPORTS}'")
     cluster.run("rpm --verify pcsx")
 
 

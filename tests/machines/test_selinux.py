@@ -17,6 +17,7 @@ from tests.machines.emulated import EmulatedMachine
 from tests.machines.images import image
 from tests.machines.rig import sh
 from tests.outside import SELINUX_POLICIES
+from tests.packaging.builds import build_rpm
 
 MISSING: Final = [name for name in emulated.PROGRAMS if shutil.which(name) is None]
 pytestmark = [
@@ -73,7 +74,7 @@ def prepare_root(root: Path, policy: str) -> None:
     sh("cp", "--archive", "--reflink=auto", image(13, PACKAGES), root)
     emulated.prepare_root(root)
     store = install_policy(root, policy)
-    package = rpms.build_pcsx(root / "tmp")
+    package = build_rpm(root / "tmp")
     output = sh("chroot", root, "rpm", "-i", "--nodeps", "--noplugins", f"/tmp/{package.name}")
     assert "pcsx:" not in output and "failed" not in output, output
     (root / "etc/pcsx/pcsx.toml").write_text("discovery = false\n")

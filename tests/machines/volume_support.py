@@ -25,11 +25,12 @@ from pathlib import Path
 from typing import Final
 
 from pcsx.ring.feature_levels import FEATURES
-from tests.machines.cluster import PATIENT, Cluster, package
+from tests.machines.cluster import PATIENT, Cluster
 from tests.machines.disk_images import NEWER_KERNEL, SITE_PACKAGES, compile_code, disk_image
 from tests.machines.released_packages import released_package
 from tests.machines.rig import Machines, until
 from tests.machines.scenario import PATIENCE_S
+from tests.packaging.builds import build_deb
 from tests.rigs import RIGS
 
 PACKAGES: Final = (
@@ -185,7 +186,7 @@ class DiskMachines(Machines):
             assert all(self.pcsx_release in ran.out for ran in self.everywhere("pcsx --version"))
             return
 
-        code = compile_code(self._packages)
+        code = compile_code()
         files = {
             str(path.relative_to(code)): path.stat().st_mtime_ns
             for path in (code / "pcsx").rglob("*")
@@ -202,7 +203,7 @@ class DiskMachines(Machines):
 
     def upgrade(self) -> None:
         """Install this checkout's package on one machine after another."""
-        deb = package(self.place)
+        deb = build_deb(self.place)
         for node in self.nodes:
             self._install(deb, [node])
         self.pcsx_release = ""

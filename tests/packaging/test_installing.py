@@ -85,11 +85,10 @@ def test_nothing_installs_pcsx_by_its_name():
 
 def test_a_missing_package_is_installed_where_this_pcsx_finds_it(monkeypatch):
     monkeypatch.setattr(sys, "executable", "/my tools/bin/python")
-    monkeypatch.setattr(sys, "prefix", "/my tools")
     monkeypatch.setattr(installing, "find_spec", lambda name: name)
     assert installing.package_advice("aiohttp") == "'/my tools/bin/python' -m pip install aiohttp"
-    monkeypatch.setattr(sys, "prefix", sys.base_prefix)
-    assert installing.package_advice("aiohttp").startswith("apt install python3-aiohttp")
+    monkeypatch.setattr(installing, "find_spec", lambda name: None)
+    assert installing.package_advice("aiohttp").startswith("uv pip install --python '/my tools")
 
 
 def test_all_files_name_one_version():

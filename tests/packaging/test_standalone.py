@@ -9,10 +9,11 @@ from pathlib import Path
 import pytest
 
 from pcsx.errors import Failed
-from pcsx.shell.install import standalone, trust
+from pcsx.shell.install import runtimes, standalone, trust
 
 ONEFILE = Path(__file__).parents[2] / "contrib/onefile"
 BUILD = runpy.run_path(str(ONEFILE / "build.py"))
+RUNTIME_BUILD = runpy.run_path(str(ONEFILE.with_name("runtime") / "build.py"))
 
 
 @pytest.fixture(scope="module")
@@ -74,7 +75,7 @@ def test_installation_replaces_only_a_different_or_exposed_copy(content, tmp_pat
     arguments = (write_program(tmp_path / "download", content), build_of(content), tmp_path)
     target = write_program(tmp_path / standalone.BINARY, b"old")
     assert [standalone.install(*arguments) for _ in range(2)] == [[target], []]
-    assert (tmp_path / standalone.RUNTIMES / build_of(content) / "bin/python3").exists()
+    assert (tmp_path / runtimes.OF_BINARY / build_of(content) / "bin/python3").exists()
     target.chmod(0o777)
     assert standalone.install(*arguments) == [target]
     assert target.stat().st_mode & 0o777 == 0o755 and target.read_bytes() == content
@@ -100,27 +101,26 @@ def test_downgrade_is_refused_but_an_exposed_binary_is_not_asked(tmp_path: Path,
     standalone.require_no_downgrade(installed)
 
 
-def test_only_unused_runtimes_are_removed(tmp_path: Path):
-    current, used, unused = (digit * 32 for digit in "abc")
-    runtimes = tmp_path / standalone.RUNTIMES
-    kept = {current, used, ".unpacking-now", "notes"}
-    for name in (*kept, unused):
-        (runtimes / name).mkdir(parents=True)
-    daemon = [f"{runtimes}/{used}/bin/python3", "-c", "echo; read line"]
-    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
-    with subprocess.Popen(daemon, executable="/bin/sh", **pipes) as process:
-        process.stdout.readline()
-        standalone.remove_unused_runtimes(tmp_path, keep=current)
-    assert set(os.listdir(runtimes)) == kept
+def test_replaced_binary_keeps_its_runtime(content, tmp_path: Path):
+    old = "a" * 32
+    write_program(tmp_path / standalone.BINARY, content[:-59] + old.encode() + content[-27:])
+    (tmp_path / runtimes.OF_BINARY / old).mkdir(parents=True)
+    download = write_program(tmp_path / "download", content)
+
+    for _ in range(2):
+        standalone.install(download, build_of(content), tmp_path)
+        runtimes.remove_unused(tmp_path, runtimes.OF_BINARY, keep=build_of(content))
+
+    assert {*os.listdir(tmp_path / runtimes.OF_BINARY)} == {old, build_of(content), "previous"}
 
 
 def test_libraries_name_the_systems_certificates_and_no_temporary_directory():
     prefix = b"/tmp/build/conda-environment"
-    library = b"%s/ssl\0%s/ssl/certs\0end" % (prefix, prefix)
-    replaced = BUILD["replace_prefix"](library, prefix)
+    library = b"%s/lib\0%s/ssl/certs\0end" % (prefix, prefix)
+    replaced = RUNTIME_BUILD["replace_prefix"](library, prefix)
     assert len(replaced) == len(library)
     assert [*filter(None, replaced.split(b"\0"))] == [
-        b"/nonexistent/ssl",
+        b"/nonexistent/lib",
         b"/etc/ssl/certs",
         b"end",
     ]
@@ -132,7 +132,7 @@ def test_build_names_each_missing_tool_and_how_to_get_it(tmp_path: Path, monkeyp
     monkeypatch.setenv("PATH", str(tmp_path))
 
     with pytest.raises(SystemExit) as caught:
-        BUILD["main"]()
+        RUNTIME_BUILD["main"]()
 
     _, micromamba, compiler = str(caught.value).splitlines()
     assert "micromamba: download it" in micromamba and "apt install gcc" in compiler

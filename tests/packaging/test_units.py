@@ -1,7 +1,6 @@
 """The Debian package and its units on a machine with a real systemd: boot, upgrade, shutdown."""
 
 import json
-import os
 import shutil
 import subprocess
 import time
@@ -10,10 +9,10 @@ from pathlib import Path
 
 import pytest
 
+from tests.packaging.builds import build_deb, later_build
 from tests.rigs import RIGS
 from tests.waiting import until
 
-ROOT = Path(__file__).parents[2]
 RIG = RIGS / "systemd/sdnode.sh"
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 STATE = "/run/pcsx/agents/dummy-svc.state"
@@ -48,11 +47,12 @@ TROUBLES = {
     ),
 }
 """The commands that keep the daemon from stopping its resource, and those that end that."""
-MAIN = "/usr/lib/python3/dist-packages/pcsx/__main__.py"
+MAIN = "/usr/lib/pcsx/current/bin/start.py"
 REACH_LIMIT = "p=$(systemctl show -P MainPID pcsx-upgrading); kill $(cat /proc/$p/task/$p/children)"
 """Ends the `sleep` that limits the maintenance of an upgrade."""
 STOP = "systemctl stop pcsx"
-PAUSE = "/var/lib/dpkg/info/pcsx.preinst upgrade 2>&1"
+PAUSE = "sed s/runtime.tar.gz/absent/ /var/lib/dpkg/info/pcsx.preinst | sh 2>&1"
+"""The package's preinst, as it behaves in `make install` and in an upgrade from 0.8."""
 MAINTENANCE = "ln -sf /usr/bin/pcsx /run/crm_attribute; /run/crm_attribute -N n1 -n maintenance"
 
 pytestmark = [
@@ -88,10 +88,7 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
     (units / "resource-agents-deps.target.d").mkdir(parents=True)
     (units / "storage.service").write_text(STORAGE)
     (units / "resource-agents-deps.target.d/storage.conf").write_text(NEEDS)
-    subprocess.run(["make", "deb"], cwd=ROOT, check=True, env=os.environ | {"PATH": PATH})
-    (place / "share").mkdir()
-    for package in (ROOT / "dist").glob("pcsx_*.deb"):
-        shutil.copy(package, place / "share/pcsx.deb")
+    build_deb(place / "share").rename(place / "share/pcsx.deb")
     machine = Node(place)
     machine.rig("start", "n1")
     try:
@@ -132,17 +129,36 @@ def is_in_maintenance(node: Node) -> bool:
     return json.loads(node.run("pcsx status --json"))["data"]["nodes"][0]["maintenance"]
 
 
+def test_daemon_keeps_its_runtime_through_upgrades_until_it_restarts(node: Node, tmp_path: Path):
+    runtime = node.run("realpath /usr/lib/pcsx/current")
+    snapshot = f"find {runtime} -printf '%i %T@ %p\\n' | sort | sha256sum"
+    before = node.run(snapshot)
+
+    for name in ("second", "third"):
+        deb = build_deb(tmp_path / name, later_build(tmp_path / name))
+        shutil.copy(deb, node.place / "share/later.deb")
+        node.run("dpkg --unpack /rig/later.deb")
+        assert not is_in_maintenance(node)
+        node.run("/usr/share/pcsx/hooks unpack")
+    assert node.run("realpath /usr/lib/pcsx/current /usr/lib/pcsx/previous").count(runtime) == 0
+    assert node.run(snapshot) == before
+
+    node.run("dpkg --configure pcsx; pcsx status wait 60")
+    assert len(node.run("ls -d /usr/lib/pcsx/$(printf '?%.0s' $(seq 32))").split()) == 2
+    assert "fail-count-svc" not in node.run(f"test ! -e {runtime}; pcsx cluster cib")
+
+
 def test_no_agent_runs_while_the_files_are_replaced(node: Node):
-    node.run("dpkg --unpack /rig/pcsx.deb")
+    node.run(PAUSE)
     assert is_in_maintenance(node)
-    node.run(f"mv {STATE} /run/state; sleep 7; mv /run/state {STATE}; dpkg --configure pcsx")
+    node.run(f"mv {STATE} /run/state; sleep 7; mv /run/state {STATE}; pcsx install-unit --restart")
     assert not is_in_maintenance(node)
     assert "fail-count-svc" not in node.run("pcsx cluster cib")
 
 
 @pytest.mark.parametrize(
     "end",
-    (REACH_LIMIT, f"mv {MAIN} /run; {REACH_LIMIT}; sleep 7; mv /run/__main__.py {MAIN}", STOP),
+    (REACH_LIMIT, f"mv {MAIN} /run; {REACH_LIMIT}; sleep 7; mv /run/start.py {MAIN}", STOP),
     ids=("limit", "limit with incomplete files", "daemon stops"),
 )
 def test_the_maintenance_of_an_aborted_upgrade_ends(node: Node, end: str):
@@ -166,9 +182,9 @@ def test_an_upgrade_keeps_the_maintenance_of_an_administrator(node: Node, lifeti
 
 
 def test_a_maintenance_that_is_set_during_an_upgrade_stays(node: Node):
-    node.run(f"dpkg --unpack /rig/pcsx.deb; {MAINTENANCE} --lifetime=reboot --update=on")
+    node.run(f"{PAUSE}; {MAINTENANCE} --lifetime=reboot --update=on")
     try:
-        node.run("dpkg --configure pcsx")
+        node.run("pcsx install-unit --restart")
         assert is_in_maintenance(node)
     finally:
         node.run("pcsx node unmaintenance --wait")

@@ -64,7 +64,7 @@ def test_debian_package(machine: Callable[[str], str]):
         pcsx demo
         man --where pcsx pcsx-cluster pcsx-configure
         test -e /usr/share/bash-completion/completions/pcsx.bash
-        ls /usr/lib/python3/dist-packages/pcsx/__pycache__/cli.*.pyc
+        ls /usr/lib/pcsx/current/lib/*/site-packages/pcsx/__pycache__/cli.*.pyc
         getent group pcsx
         test -e /etc/pcsx/pcsx.toml
         mkdir -p /var/lib/pcsx/0
@@ -80,7 +80,7 @@ def test_debian_package(machine: Callable[[str], str]):
         test -e /var/lib/pcsx/0/member.json
         cmp /var/lib/pcsx/pcsx.toml.saved /tmp/checkout/contrib/pcsx.toml
         rm -rf /var/lib/pcsx /etc/pcsx
-        ls -d /var/lib/pcsx /etc/pcsx /usr/lib/python3/dist-packages/pcsx || echo all gone
+        ls -d /var/lib/pcsx /etc/pcsx /usr/lib/pcsx | grep . || echo all gone
         """
     )
     assert "service restored" in printed
@@ -114,7 +114,7 @@ def test_pip_from_a_git_url(machine: Callable[[str], str]):
     printed = machine(
         """
         git config --global --add safe.directory '*'
-        python3 -m venv /tmp/venv
+        python3.15 -m venv /tmp/venv
         /tmp/venv/bin/pip install --quiet git+file:///tmp/checkout
         /tmp/venv/bin/pcsx demo
         /tmp/venv/bin/pcsx install-unit --root /tmp/root

@@ -17,7 +17,7 @@ from pcsx.errors import Failed, Finding, NoCluster, Refused, TimedOut
 from pcsx.protocol import GetStatus
 from pcsx.shell.commands import compat
 from pcsx.shell.core.run import Run
-from pcsx.shell.install import installing, restarting, standalone, trust
+from pcsx.shell.install import installing, restarting, runtimes, standalone, trust
 from pcsx.shell.procedures.leaving import QUORUM_LOST, review_stop
 from pcsx.shell.procedures.lock import one_disruption_at_a_time
 from pcsx.shell.sources.live import LiveSource
@@ -90,6 +90,8 @@ def command(run: Run, remove: bool, root: str, restart: bool, now: bool, force: 
 
     if restart:
         _restart(run)
+        if runtimes.is_packaged():
+            runtimes.remove_unused(Path("/"), runtimes.OF_PACKAGES, keep=runtimes.running_build())
         return
 
     files = installing.shipped()
@@ -121,7 +123,7 @@ def command(run: Run, remove: bool, root: str, restart: bool, now: bool, force: 
     if is_this_machine:
         is_running = _restart(run)
     if standalone.running_binary():
-        standalone.remove_unused_runtimes(Path(root), keep=standalone.running_build())
+        runtimes.remove_unused(Path(root), runtimes.OF_BINARY, keep=runtimes.running_build())
 
     if now:
         _enable_daemon(run, was_running=is_running)
@@ -158,7 +160,7 @@ def _install(run: Run, files: list[installing.File], root: Path, program: list[s
         if binary := standalone.running_binary():
             if is_this_machine:
                 standalone.check_machine(allows_downgrade=run.force)
-            paths = standalone.install(binary, standalone.running_build(), root)
+            paths = standalone.install(binary, runtimes.running_build(), root)
         elif is_this_machine:
             _check_location(run, program[0], files)
         paths += installing.install(files, root, program)
@@ -190,7 +192,8 @@ def _remove(run: Run, files: list[installing.File], root: Path, program: list[st
         if (binary := root / standalone.BINARY).exists():
             binary.unlink()
             paths.append(binary)
-        atexit.register(standalone.remove_unused_runtimes, root)  # this process runs from one
+        # This process runs from one of them.
+        atexit.register(runtimes.remove_all, root, runtimes.OF_BINARY)
     return paths
 
 

@@ -1,7 +1,7 @@
 """Install and remove the files outside the Python package: units, man pages and completions.
 
 A wheel ships them below its prefix (data-files in `pyproject.toml`), and a checkout has them in its
-own directories. The Debian package installs them itself.
+own directories. The deb and the rpm install them themselves.
 """
 
 import errno
@@ -17,7 +17,7 @@ from typing import Final
 import pcsx
 from pcsx.common.lean import dataclass
 from pcsx.common.start_guards import UNITS_DIRECTORY, find_guards
-from pcsx.shell.install import standalone
+from pcsx.shell.install import runtimes, standalone
 from pcsx.system.files import write_atomically
 from pcsx.system.interpreter import python_command
 
@@ -66,6 +66,8 @@ def destination_of(name: str) -> PurePosixPath | None:
 
 def shipped() -> list[File]:
     """Return the files to install; none if a package manager has installed them."""
+    if runtimes.is_packaged():
+        return []
     files = {path.name: path for path in _sources() if path.is_file()}
     return [
         File(path, place) for name, path in sorted(files.items()) if (place := destination_of(name))
@@ -89,6 +91,8 @@ def _sources() -> Iterator[Path]:
 
 def program() -> list[str]:
     """Return the command line that starts this program."""
+    if runtimes.is_packaged():
+        return [PACKAGED]
     path = str(standalone.program() or os.path.realpath(sys.argv[0]))
     return [*python_command(), "-m", "pcsx"] if path.endswith("__main__.py") else [path]
 
@@ -167,8 +171,6 @@ def _link(link: Path, command: str) -> bool:
 def package_advice(name: str) -> str:
     """Return the command that adds the Python package *name* to this installation."""
     python = shlex.quote(sys.executable)
-    if sys.prefix == sys.base_prefix:
-        return f"apt install python3-{name}, or your distribution's package"
     if find_spec("pip") is None:
         return f"uv pip install --python {python} {name}"
     return f"{python} -m pip install {name}"

@@ -1,43 +1,27 @@
-"""Install and remove the standalone binary, and the runtimes that it has unpacked.
-
-A *runtime* is the directory with one build's Python and libraries (`contrib/onefile/launcher.c`).
-"""
+"""Install the standalone binary, and have it unpack its runtime (`contrib/onefile/launcher.c`)."""
 
 import contextlib
 import hashlib
 import os
 import re
-import shutil
 import sys
 import tempfile
-import time
-from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
 from pcsx import __version__
 from pcsx.errors import Failed
-from pcsx.shell.install import trust
+from pcsx.shell.install import runtimes, trust
 from pcsx.system.programs import run_program
 
 BINARY: Final = "usr/local/bin/pcsx"
-RUNTIMES: Final = "usr/local/lib/pcsx"
-_OLD_RUNTIMES: Final = "var/cache/pcsx"
-"""Where releases up to 0.5 unpacked themselves."""
 _TRAILER_SIZE: Final = 59
-_ABANDONED_S: Final = 3600
-"""The age at which a directory is no longer being unpacked."""
 
 
 def running_binary() -> Path | None:
     """Return the standalone binary that has started this process, or None."""
     path = sys._xoptions.get("pcsx_binary")
     return Path(path) if isinstance(path, str) else None
-
-
-def running_build() -> str:
-    """Return the id of the running binary's build."""
-    return Path(sys.prefix).name
 
 
 def program() -> Path | None:
@@ -51,7 +35,7 @@ def check_machine(*, allows_downgrade: bool) -> None:
     """Raise `Failed` if installing the running binary on this machine would be unsafe."""
     require_no_package()
     # The installed binary is not checked, because it is replaced if another user can change it.
-    paths = [Path("/", f"{BINARY}.new"), Path("/", RUNTIMES, running_build())]
+    paths = [Path("/", f"{BINARY}.new"), Path("/", runtimes.OF_BINARY, runtimes.running_build())]
     trust.require_root_only(paths, "Correct its owner and permissions, and try again.")
     if not allows_downgrade:
         require_no_downgrade(Path("/", BINARY))
@@ -114,8 +98,19 @@ def install(binary: Path, build: str, root: Path) -> list[Path]:
             os.fchmod(file.fileno(), 0o755)
             os.fsync(file.fileno())
         _unpack(staged, root)
+        if (previous := _read_build(target)) and previous != build:
+            runtimes.mark_previous(root / runtimes.OF_BINARY, previous)
         staged.replace(target)
     return [target]
+
+
+def _read_build(binary: Path) -> str | None:
+    """Return the id of *binary*, or None if it is missing or is not a standalone binary."""
+    if not binary.is_file():
+        return None
+    trailer = binary.read_bytes()[-_TRAILER_SIZE:]
+    match = re.fullmatch(rb"([0-9a-f]{32})\0[0-9a-f]{16}\0pcsx-bin\0", trailer)
+    return match[1].decode() if match else None
 
 
 def _is_installed(target: Path, content: bytes) -> bool:
@@ -128,35 +123,8 @@ def _is_installed(target: Path, content: bytes) -> bool:
 
 def _unpack(binary: Path, root: Path) -> None:
     """Have *binary* unpack its runtime now, because the units without root could not."""
-    result = run_program([str(binary), "--version"], env={"PCSX_CACHE": str(root / RUNTIMES)})
+    environment = {"PCSX_CACHE": str(root / runtimes.OF_BINARY)}
+    result = run_program([str(binary), "--version"], env=environment)
     if result.returncode:
         reason = result.stderr.partition("\n")[0].removeprefix("Error: ")
         raise Failed(reason or f"the binary exited with status {result.returncode}")
-
-
-def remove_unused_runtimes(root: Path, keep: str = "") -> None:
-    """Delete the runtimes below *root* that no other process uses, except the build *keep*."""
-    # A daemon whose restart was put off still runs its agents from the previous runtime.
-    in_use = {part for program in _running_programs() for part in Path(program).parts}
-    for parent in (root / RUNTIMES, root / _OLD_RUNTIMES):
-        for runtime in list(parent.glob("*")):
-            with contextlib.suppress(OSError):  # the next installation tries again
-                if runtime.name not in (keep, *in_use) and _is_disposable(runtime):
-                    # Under its own name, a half-deleted runtime would count as unpacked.
-                    shutil.rmtree(runtime.rename(parent / f".unpacking-{runtime.name[-32:]}"))
-        with contextlib.suppress(OSError):
-            parent.rmdir()
-
-
-def _is_disposable(runtime: Path) -> bool:
-    if runtime.name.startswith(".unpacking-"):
-        return time.time() - runtime.stat().st_mtime > _ABANDONED_S
-    return re.fullmatch("[0-9a-f]{16,32}", runtime.name) is not None
-
-
-def _running_programs() -> Iterator[str]:
-    """Yield the path by which each other process was started."""
-    for process in Path("/proc").glob("[0-9]*"):
-        if process.name != str(os.getpid()):
-            with contextlib.suppress(OSError):  # it has exited
-                yield os.fsdecode((process / "cmdline").read_bytes().partition(b"\0")[0])

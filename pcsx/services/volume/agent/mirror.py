@@ -6,7 +6,6 @@ import os
 import re
 import shutil
 import signal
-import sys
 from typing import Final, NamedTuple
 
 from pcsx.services.ocf.call import NOT_INSTALLED, ActionFailed
@@ -305,9 +304,9 @@ class Mirror:
     def kill_handlers(self) -> None:
         """Kill the running fence-peer handlers, and drbdadm, which would pass on their success."""
         arguments = f"\0fence-peer\0{self.resource}\0"
-        python = os.path.realpath(sys.executable)
         for pid, program in list_programs():
-            if program == python or os.path.basename(program).startswith("drbdadm"):
+            # After an upgrade, a handler can have another interpreter than this agent.
+            if os.path.basename(program).startswith(("python", "drbdadm")):
                 with contextlib.suppress(ProcessLookupError):
                     if read_exactly(f"/proc/{pid}/cmdline").endswith(arguments):
                         os.kill(pid, signal.SIGKILL)

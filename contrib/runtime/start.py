@@ -1,4 +1,4 @@
-"""The script that the standalone binary's launcher runs, with its own command line as arguments."""
+"""The script that `launcher.c` and `command.c` run, with their own command line as arguments."""
 
 import sys
 
