@@ -24,6 +24,7 @@ from pcsx.agents.invoke import Host
 from pcsx.daemon.io import journal, panic, process_groups
 from pcsx.daemon.io.fips_mode import usable_suites
 from pcsx.daemon.io.heart import HeartSettings, run_heart
+from pcsx.daemon.io.lease.deadline import SharedDeadline, open_machine_deadline
 from pcsx.daemon.io.state import REPAIR_HINT, StateDirectory
 from pcsx.daemon.io.supervisor import ProcessGroupNames, supervise
 from pcsx.daemon.settings import Settings, read_settings
@@ -138,6 +139,7 @@ def main(arguments: list[str]) -> int:
     journal.make_nonblocking()
     # Only the brain reports to systemd, so `run_brain` sets this variable again.
     notify = os.environ.pop("NOTIFY_SOCKET", "")
+    deadline = _open_deadline(settings)
 
     def heart(brain: socket.socket, supervisor: socket.socket) -> int:
         return run_heart(
@@ -151,6 +153,7 @@ def main(arguments: list[str]) -> int:
                 hardware_root=hardware_root(settings.run_dir),
                 run_dir=settings.run_dir,
                 state_dir=settings.state_dir,
+                deadline=deadline,
             ),
         )
 
@@ -164,6 +167,23 @@ def main(arguments: list[str]) -> int:
         crash_file=f"{settings.state_dir}/crashes.json",
         groups_dir=f"{settings.run_dir}/{process_groups.PLACE}",
     )
+
+
+def _is_system_daemon(settings: Settings) -> bool:
+    return os.geteuid() == 0 and settings.run_dir == Settings().run_dir
+
+
+def _open_deadline(settings: Settings) -> SharedDeadline | None:
+    """Return the deadline that heart and brain inherit, or None if there can be no filters."""
+    if not _is_system_daemon(settings):
+        return None
+
+    try:
+        return open_machine_deadline()
+    except OSError as error:
+        text = f"this machine cannot enforce a node lease: {error.strerror}"
+        sys.stderr.write(journal.line("main", text, Priority.NOTICE))
+        return None
 
 
 def report_panic(path: str | None, config: str | None, *, force: bool) -> tuple[int, int]:
@@ -308,7 +328,7 @@ def _build_host(settings: Settings) -> Host:
     if fault:
         log("main", f"agents cannot call crm_attribute and other tools: {fault}")
 
-    is_system_daemon = os.geteuid() == 0 and settings.run_dir == Settings().run_dir
+    is_system_daemon = _is_system_daemon(settings)
     return Host(
         node=settings.name,
         ocf_root=settings.agents_root,

@@ -29,6 +29,7 @@ from typing import Final
 from pcsx.common.lean import dataclass
 from pcsx.daemon.io import faults, journal
 from pcsx.daemon.io.frame_socket import FrameSocket
+from pcsx.daemon.io.lease.deadline import SharedDeadline
 from pcsx.daemon.io.link import DATAGRAM_MAX, BoundLink
 from pcsx.daemon.io.watchdog_thread import WatchdogCall, WatchdogThread
 from pcsx.ring.config import Address
@@ -46,6 +47,7 @@ from pcsx.ring.transport.heart_port import (
     ReportToBrain,
     ResetWithoutWatchdog,
     SendDatagram,
+    StoreDeadline,
     StoreDeathNotices,
 )
 from pcsx.system import realtime
@@ -94,6 +96,8 @@ class HeartSettings:
     """Where to search for a watchdog if the cluster asks for one; None: nowhere."""
     run_dir: str = ""
     state_dir: str = ""
+    deadline: SharedDeadline | None = None
+    """Where the end of the node's lease is stored; None if the kernel cannot enforce it."""
 
 
 def boottime_ms() -> int:
@@ -370,6 +374,9 @@ class _Loop:
             if isinstance(frame, HeartStats):
                 frame = self._add_io_stats(frame)
             self._brain.put(frame)  # it is sent at the end of this loop iteration
+        elif isinstance(effect, StoreDeadline):
+            if self._settings.deadline is not None:
+                self._settings.deadline.store(effect.deadline)
         elif isinstance(effect, WatchdogCall):
             self._call_watchdog(effect)
         elif isinstance(effect, ResetWithoutWatchdog):

@@ -1,0 +1,1 @@
+"""Has the kernel enforce the node's lease: the deadline, the packet filters and the freezer."""
