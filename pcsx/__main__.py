@@ -11,12 +11,14 @@ import sys
 
 lazy from pcsx import __version__
 lazy from pcsx.cli import run
+lazy from pcsx.daemon.main import main as run_daemon
 lazy from pcsx.sbd.reader import main as run_sbd_reader
 lazy from pcsx.shell.compat.pcs_status import main as pcs_status
 lazy from pcsx.shell.completion.ids import main as complete_ids
 lazy from pcsx.shell.completion.params import main as complete_params
 lazy from pcsx.shell.foreign.pcs_version import pcs_version
 lazy from pcsx.shell.monitor.status_fast import main as fast_status
+lazy from pcsx.system.imports import discard_annotations
 lazy from pcsx.tool_main import main as run_tool
 lazy from pcsx.tools.table import TOOLS
 
@@ -70,6 +72,9 @@ def dispatch() -> int:
     if is_completing and (status := complete_params(sys.argv[3:])) is not None:
         return status
 
+    if is_pcsx and sys.argv[1:2] == ["daemon"]:  # which has no use for the shell
+        discard_annotations()
+        return run_daemon(sys.argv[2:])
     if sys.argv[1:] == ["sbd-reader"]:  # the program of pcsx-sbd.service
         return run_sbd_reader()
 

@@ -321,17 +321,27 @@ def test_only_main_opens_the_windows():
         assert not wrong, f"{module} imports {wrong}"
 
 
-@pytest.mark.parametrize("start", ["run_brain", "_run_witness_command"])
+@pytest.mark.parametrize("start", ["brain", "heart", "witness_main"])
 def test_a_running_daemon_imports_no_more_of_pcsx(start: str):
-    """After an upgrade has replaced the files, it would get a module of another release."""
-    main = PACKAGE / "daemon/main.py"
-    body = next(node.body for node in tree_of(main).body if getattr(node, "name", "") == start)
-    first = "; ".join(ast.unparse(node) for node in body if isinstance(node, ast.ImportFrom))
-    program = f"import sys, pcsx.daemon.main; {first}; print(*sys.modules)"
+    """It must never wait for a disk. `tests/loopback/test_imports.py` watches real daemons."""
+    program = (
+        f"import sys, pcsx.daemon.io.{start}, pcsx.system.imports as imports; "
+        "imports.complete_imports(); print(*sys.modules)"
+    )
     loaded = subprocess.check_output([sys.executable, "-c", program], cwd=ROOT, text=True).split()
-    files = [file for file in FILES if name_of(file) in loaded and file != main]
-    assert len(files) > 100
+    files = [file for file in FILES if name_of(file) in loaded]
+    assert len(files) > 50
     assert {name for file in files for name in ours(file)} - set(loaded) == set()
+
+
+def test_supervisor_and_heart_load_no_code_of_the_brain():
+    """Each would keep a copy of it, and the heart locks its memory."""
+    program = (
+        "import sys, pcsx.daemon.main, pcsx.system.imports as imports; "
+        "imports.complete_imports(); print(*sys.modules)"
+    )
+    loaded = subprocess.check_output([sys.executable, "-c", program], cwd=ROOT, text=True).split()
+    assert {"asyncio", "click", "lxml", "pcsx.cib", "pcsx.pe"}.isdisjoint(loaded)
 
 
 def test_storm_knows_only_the_client():
@@ -497,7 +507,6 @@ IMPORTING_A_SERVICE = {
     "pcsx.services.vm.rules": "the same",
     "pcsx.services.volume.change_rules": "the same",
     "pcsx.services.vm.image_rules": "cibadmin gets no review, but must not revert a guest's disk",
-    "pcsx.services.vm.agent.disks": "the daemon preloads it for that rule",
 }
 """The only modules of a service that the rest of pcsx may import."""
 

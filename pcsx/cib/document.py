@@ -39,8 +39,6 @@ SECTIONS: Final = (
 
 COMMENTS: Final = "pcsx-comments"
 """The attribute that stores the comments of an element in the tree, one in each line."""
-_COMMENT: Final = etree.XPath("descendant::comment()")
-_TEXT: Final = etree.XPath("descendant::text()")
 SLICE: Final = 64 * 1024
 """Approximate size in bytes of the chunks that `Cib.slices` yields."""
 _SECTION: Final = "configuration/%s"
@@ -430,7 +428,9 @@ def parse_element(text: bytes) -> etree._Element:
             "cib-doctype", "The document declares a DTD or entities, which are not allowed in a CIB"
         )
 
-    for text_node in cast(list[Any], _TEXT(root)):  # text is rare, so XPath is faster than a loop
+    # Text is rare, so XPath is faster than a loop. A compiled XPath would have a lock, which a
+    # fork of the daemon could inherit from a thread that is parsing.
+    for text_node in cast(list[Any], root.xpath("descendant::text()")):
         holder = text_node.getparent()
         _refuse_text(holder, str(text_node))
         if text_node.is_tail:
@@ -438,7 +438,7 @@ def parse_element(text: bytes) -> etree._Element:
         else:
             holder.text = None
 
-    for comment in cast(list[etree._Element], _COMMENT(root)):
+    for comment in cast(list[etree._Element], root.xpath("descendant::comment()")):
         _keep_comment(comment)
     return root
 

@@ -1,4 +1,4 @@
-"""The entry points of `pcsx daemon`, `pcsx panic` and `pcsx witness`.
+"""The entry points of `pcsx daemon` and `pcsx panic`.
 
 The daemon is a supervisor with two children: the *heart* sends heartbeats and feeds the watchdog,
 and the *brain* does everything else.
@@ -9,38 +9,26 @@ after which nothing is restarted; 72 if an operation cannot be killed.
 """
 
 import argparse
-import asyncio
-import gc
 import os
-import random
 import socket
 import sys
-from collections.abc import Callable
 from dataclasses import fields
 from pathlib import Path
 
-from pcsx import __version__
-from pcsx.agents.invoke import Host
 from pcsx.daemon.io import journal, panic, process_groups
 from pcsx.daemon.io.fips_mode import usable_suites
 from pcsx.daemon.io.heart import HeartSettings, run_heart
 from pcsx.daemon.io.lease.deadline import SharedDeadline, open_machine_deadline
-from pcsx.daemon.io.state import REPAIR_HINT, StateDirectory
-from pcsx.daemon.io.supervisor import ProcessGroupNames, supervise
+from pcsx.daemon.io.state_lock import lock_state_directory
+from pcsx.daemon.io.supervisor import supervise
 from pcsx.daemon.settings import Settings, read_settings
 from pcsx.errors import Failed, PcsxError
-from pcsx.ring.cipher_suites import CipherSuite
 from pcsx.ring.port import Priority
 from pcsx.system.fencing_hardware import TEST_WATCHDOG_VARIABLE, hardware_root
+from pcsx.system.imports import complete_imports
 from pcsx.system.own_address import require_possible_address
-from pcsx.system.watchdog import allow_reset
 from pcsx.text.saved_text import text_of
-lazy from pcsx.daemon.io import containers, environment, started
-lazy from pcsx.daemon.io.world import World, log
-lazy from pcsx.daemon.node import Brain
-lazy from pcsx.daemon.remote.node_side.remote_node import RemoteNode
-lazy from pcsx.system import handover_file
-lazy from pcsx.tools.local.directory import place
+lazy from pcsx.daemon.io.brain import run_brain
 
 EXIT_SETTINGS = 2
 EXIT_USAGE = 64
@@ -127,8 +115,7 @@ def main(arguments: list[str]) -> int:
         settings = load_settings(config, options)
         require_possible_address(settings.address)
         os.makedirs(settings.run_dir, mode=0o755, exist_ok=True)
-        state = StateDirectory(settings.state_dir, settings.run_dir)
-        state.identity()  # creates the node's key, or fails if it is damaged
+        lock_state_directory(settings.state_dir)
     except PcsxError as error:
         sys.stderr.write(f"Error: {error}\n" + (f"  {error.hint}\n" if error.hint else ""))
         return EXIT_SETTINGS
@@ -136,6 +123,7 @@ def main(arguments: list[str]) -> int:
         sys.stderr.write(f"Error: {error.filename}: {error.strerror}\n")
         return EXIT_SETTINGS
 
+    complete_imports()  # a failing disk must not stall the supervisor or the heart
     journal.make_nonblocking()
     # Only the brain reports to systemd, so `run_brain` sets this variable again.
     notify = os.environ.pop("NOTIFY_SOCKET", "")
@@ -158,7 +146,9 @@ def main(arguments: list[str]) -> int:
         )
 
     def brain(heart_end: socket.socket, supervisor: socket.socket) -> int:
-        return run_brain(settings, state, heart_end, supervisor, notify)
+        return run_brain(
+            settings, heart_end, supervisor, notify, is_system_daemon=_is_system_daemon(settings)
+        )
 
     return supervise(
         heart,
@@ -212,237 +202,3 @@ def report_panic(path: str | None, config: str | None, *, force: bool) -> tuple[
             str(error), "The daemon writes this file after it has connected to other nodes."
         ) from None
     return panic.send(lines), len(lines)
-
-
-def run_brain(
-    settings: Settings,
-    state: StateDirectory,
-    heart: socket.socket,
-    supervisor: socket.socket,
-    notify: str,
-) -> int:
-    """Run the brain, in the cluster whose state is on this disk, if any. Return its exit status."""
-    # The supervisor and the heart stay small: modules that only the brain needs are imported here.
-    from pcsx.daemon.io import preload, stored_node  # noqa: F401
-    from pcsx.daemon.io.worker import WorkerProcess
-    from pcsx.daemon.io.world import World, log
-    from pcsx.daemon.node import Brain
-    from pcsx.daemon.ports.dialogue import LocalEndpoint
-    from pcsx.daemon.remote.credentials import RemoteCredentials
-    from pcsx.daemon.remote.node_side.remote_node import RemoteNode
-    from pcsx.status.build import state_of
-    from pcsx.system.priority import raise_priority, raise_session_priority
-
-    # Later garbage collections skip what is loaded by now, which keeps their pauses short.
-    gc.collect()
-    gc.freeze()
-
-    sys.setswitchinterval(0.0005)  # a busy thread yields to the event loop within 0.5 ms
-    worker = WorkerProcess(state_of)
-    if settings.realtime:
-        raise_priority()
-        if os.getsid(0) == os.getppid():  # otherwise the session may be a user's terminal
-            raise_session_priority()
-
-    if notify:
-        os.environ["NOTIFY_SOCKET"] = notify
-    groups = ProcessGroupNames(supervisor, f"{settings.run_dir}/{process_groups.PLACE}")
-    allow_reset(settings.run_dir)
-    host = _build_host(settings)
-
-    def local_endpoint() -> LocalEndpoint:
-        """Return this node's identity. It is reread each time, because the key may have changed."""
-        return LocalEndpoint(
-            settings.name,
-            settings.address,
-            settings.port,
-            state.identity(),
-            __version__,
-            suites=usable_suites(),
-        )
-
-    def remote_node(credentials: RemoteCredentials) -> RemoteNode:
-        """Return the daemon of the remote node that has these *credentials*."""
-        nonce = int.from_bytes(os.urandom(7), "big")
-        return RemoteNode(local_endpoint(), credentials, nonce, host=host, entropy=os.urandom)
-
-    world = World(
-        settings,
-        state,
-        heart,
-        worker,
-        group_begins=groups.begin,
-        group_ends=groups.end,
-        remote_node=remote_node,
-    )
-
-    try:
-        stored = stored_node.read(state, log)
-    except PcsxError as error:
-        log("main", f"{error}. {error.hint}", Priority.ERROR)
-        return EXIT_SETTINGS
-    except OSError as error:
-        path = error.filename or settings.state_dir
-        log("main", f"{path} cannot be used: {error.strerror}. {REPAIR_HINT}", Priority.ERROR)
-        return EXIT_SETTINGS
-
-    if stored.credentials is not None:  # this machine is a remote node
-        return _run(world, remote_node(stored.credentials), cluster="")
-
-    # A member has a `boot_record`. A stopped node has `away`, its cluster's last configuration.
-    node = Brain(
-        local_endpoint(),
-        host=host,
-        random=random.Random(os.urandom(16)),
-        entropy=os.urandom,
-        boot_record=stored.boot_record,
-        away=stored.away,
-        copy_reason=stored.copy_reason,
-        away_cib=state.last_cib(state.cluster()) if stored.away is not None else None,
-        discovery=settings.discovery,
-    )
-    return _run(world, node, state.cluster() if stored.boot_record is not None else "")
-
-
-def _run(world: World, node: Brain | RemoteNode, cluster: str) -> int:
-    """Run *node* until it exits. *cluster* is the UUID of the cluster that it enters, or empty."""
-    try:
-        return asyncio.run(world.run(node, cluster))
-    except OSError as error:
-        # Only errors from opening the local socket or the TCP port arrive here.
-        log("main", f"{error}")
-        return EXIT_SETTINGS
-
-
-def _build_host(settings: Settings) -> Host:
-    """Prepare the agents' directories and tools; return what agents need to know of this node."""
-    agents_dir = os.path.join(settings.run_dir, "agents")
-    os.makedirs(agents_dir, exist_ok=True)
-
-    # The tools go into the first of these directories that works; /run may be mounted noexec.
-    tool_dirs = [os.path.join(path, "compat") for path in (settings.run_dir, settings.state_dir)]
-    if settings.state_dir == Settings().state_dir:
-        # Only root may enter the state directory, and booth calls the tools as hacluster.
-        tool_dirs.insert(1, f"{settings.state_dir}-tools/compat")
-    tools, fault = place(tuple(map(os.path.abspath, tool_dirs)), node=settings.name)
-    if fault:
-        log("main", f"agents cannot call crm_attribute and other tools: {fault}")
-
-    is_system_daemon = _is_system_daemon(settings)
-    return Host(
-        node=settings.name,
-        ocf_root=settings.agents_root,
-        run_dir=settings.run_dir,
-        rsc_tmp="/run/resource-agents" if is_system_daemon else agents_dir,
-        var_run="" if is_system_daemon else agents_dir,
-        compat_dir=tools,
-        compat_fault=fault,
-        containers=os.path.abspath(os.path.join(settings.state_dir, containers.PLACE)),
-        container_pipes=os.path.abspath(os.path.join(settings.run_dir, containers.PLACE)),
-        started=started.read(settings.run_dir),
-        saved_attributes=handover_file.read(settings.run_dir),
-        environment=environment.read(os.environ),
-        extra=(("PCSX_SOCKET", os.path.abspath(settings.socket_path)),),
-    )
-
-
-# --- the witness ----------------------------------------------------------------------------------
-
-WITNESS_STATE = "/var/lib/pcsx-witness"
-WITNESS_PORT = 5451
-
-
-def witness_parser() -> argparse.ArgumentParser:
-    """Return the parser of the arguments of `pcsx witness`."""
-    parser = argparse.ArgumentParser(
-        prog="pcsx witness",
-        description=(
-            "Run a witness, which provides a tie-breaking vote for clusters with an even number "
-            "of nodes, such as two-node clusters. Run it on a machine outside the cluster. One "
-            "witness can serve any number of clusters."
-        ),
-        epilog=(
-            "Example: run pcsx witness and pcsx witness token on this machine, and then run pcsx "
-            "quorum witness add TOKEN on a cluster node. Exit status: 0 for success, 1 for "
-            "failure, 2 for invalid settings, 64 for an invalid command line."
-        ),
-        allow_abbrev=False,
-    )
-
-    parser.add_argument(
-        "do",
-        nargs="?",
-        default="run",
-        choices=("run", "token", "tokens", "revoke", "status", "forget", "can-restart"),
-        help=(
-            "run: run the witness in the foreground (default); token: print a token that enrolls "
-            "one cluster; tokens: list the valid tokens; revoke: revoke a token; status: list the "
-            "clusters; forget: delete a cluster's state while the witness is stopped; "
-            "can-restart: fail if a cluster needs the vote of the witness now"
-        ),
-    )
-    cluster_help = "the cluster's UUID (for forget), or a token id or 'all' (for revoke)"
-    parser.add_argument("cluster", nargs="?", default="", help=cluster_help)
-
-    state_dir_help = (
-        f"the directory for the witness's identity and votes (default: {WITNESS_STATE})"
-    )
-    parser.add_argument("--state-dir", metavar="DIR", default=WITNESS_STATE, help=state_dir_help)
-    address_help = "the address to listen on and to include in tokens (default: all)"
-    parser.add_argument("--address", metavar="ADDRESS", default="", help=address_help)
-    port_help = f"the TCP port (default: {WITNESS_PORT})"
-    parser.add_argument("--port", metavar="N", type=int, default=WITNESS_PORT, help=port_help)
-
-    parser.add_argument(
-        "--for", metavar="TIME", dest="ttl", default="1h", help="a token's lifetime"
-    )
-    cipher_help = (
-        "the cipher suite of the cluster that will use the token (default: 'fips' in FIPS mode, "
-        "otherwise 'default')"
-    )
-    parser.add_argument(
-        "--cipher", choices=[suite.value for suite in CipherSuite], help=cipher_help
-    )
-
-    parser.add_argument(
-        "--json", action="store_true", help=("print the output of status and token as JSON")
-    )
-    return parser
-
-
-def witness_main(arguments: list[str], acts: Callable[[str], bool] = lambda _what: True) -> int:
-    """Run the witness daemon or the given subcommand; return the exit status.
-
-    *acts* is asked before any change, and returns False in a dry run.
-    """
-    try:
-        options = witness_parser().parse_args(arguments)
-    except SystemExit as stop:
-        return 0 if not stop.code else EXIT_USAGE
-    only_reads = options.do in ("tokens", "status", "can-restart")
-    if not only_reads and not acts(" ".join(["run pcsx witness", *arguments])):
-        return 0
-    try:
-        return _run_witness_command(options)
-    except PcsxError as error:
-        sys.stderr.write(f"Error: {error}\n" + (f"  {error.hint}\n" if error.hint else ""))
-        return EXIT_SETTINGS if options.do == "run" else 1
-    except OSError as error:
-        sys.stderr.write(f"Error: {error.filename or options.address}: {error.strerror or error}\n")
-        return EXIT_SETTINGS if options.do == "run" else 1
-
-
-def _run_witness_command(options: argparse.Namespace) -> int:
-    from pcsx.daemon.io import preload, witness, witness_commands  # noqa: F401
-
-    suites = usable_suites()
-    if not 0 < options.port < 65536:
-        raise Failed(f"{options.port} is not a valid port", "Use a port between 1 and 65535.")
-
-    if options.do == "run":
-        journal.make_nonblocking()
-        settings = witness.WitnessSettings(options.state_dir, options.address, options.port)
-        return asyncio.run(witness.WitnessDaemon(settings).run())
-
-    witness_commands.run(options, suites)
-    return 0

@@ -47,6 +47,7 @@ class Timed(Cluster):
     def __init__(self, nodes: int, resources: int) -> None:
         self._loop = asyncio.new_event_loop()
         process = worker.WorkerProcess(state_of)
+        process.start()
         self.worker = process.pid
         self._answers: asyncio.Queue[Any] = asyncio.Queue()
         self._idle: Callable[[], Situation | None] = lambda: None

@@ -133,6 +133,7 @@ def main() -> None:
 
 def _with_worker(measurement: Measurement, resting: Situation) -> None:
     process = WorkerProcess(state_of)
+    process.start()
     pid = process.pid
 
     async def run() -> None:

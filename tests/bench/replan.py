@@ -254,6 +254,7 @@ def main() -> None:
         cib = Cib.from_bytes(document(Path(place), given.size, "stable").read_bytes())
     heart = Beating()
     process = WorkerProcess(state_of)
+    process.start()
     worker = process.pid
     daemon = Daemon(cib)
     del cib

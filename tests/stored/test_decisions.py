@@ -43,7 +43,6 @@ def stored_decisions(tmp_path: Path, number: int) -> Path:
 def read(directory: Path) -> Decisions:
     state = StateDirectory(directory.parents[1])
     stored = state._read_decisions(directory.parent.name)
-    os.close(state._lock)
     return Decisions(stored)
 
 

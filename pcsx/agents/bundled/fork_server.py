@@ -139,4 +139,5 @@ def _send_status(control: socket.socket, status: int) -> None:
 
 if __name__ == "__main__":
     sys.path.append(os.path.abspath(f"{__file__}/../../../.."))
+    import_module("pcsx.system.imports").discard_annotations()
     AgentForkServer().serve()

@@ -4,6 +4,7 @@ The server (`agents/bundled/fork_server.py`) is started at the first such call. 
 cannot take is left to the caller, who starts the same agent as an ordinary program.
 """
 
+import asyncio
 import json
 import os
 import socket
@@ -19,8 +20,12 @@ from pcsx.system.memory_file import memory_file
 
 _DIRECTORY: Final = Path(bundled.__file__).parent
 _SERVER: Final = str(_DIRECTORY / "fork_server.py")
-MODULES: Final = {f"{_DIRECTORY}/facts.py": f"{bundled.__name__}.facts", **PRELOADED_MODULES}
+_FACTS: Final = f"{_DIRECTORY}/facts.py"
+MODULES: Final = {_FACTS: f"{bundled.__name__}.facts", **PRELOADED_MODULES}
 """The module to import in advance for each script. Its import must not read an `OCF_` variable."""
+
+UNUSED_S: Final = 30.0
+"""A server that has only answered the questions of commands exits this long after the last."""
 
 _PER_CALL: Final = ("OCF_", "PCSX_KILL")
 """Any other variable that changes replaces the server, for which a kill has no time."""
@@ -39,7 +44,10 @@ def _identify_file(path: str) -> tuple[int, int] | None:
 class AgentForks:
     """The daemon's side of the fork server. *reap* gets the PID of a server that will exit."""
 
-    def __init__(self, start: ServerStarter, reap: Callable[[int], None]) -> None:
+    def __init__(
+        self, loop: asyncio.AbstractEventLoop, start: ServerStarter, reap: Callable[[int], None]
+    ) -> None:
+        self._loop = loop
         self._start = start
         self._reap = reap
         self._installed = _identify_file(_SERVER)
@@ -47,6 +55,9 @@ class AgentForks:
         self._pid = 0
         self._is_disabled = False
         self._started_with: object = None
+        self._serves_resources = False
+        """Whether the server has run a resource's agent. It then stays, ready for a failover."""
+        self._unused_timer: asyncio.TimerHandle | None = None
 
     def call(
         self, invocation: Invocation, group: int, outputs: tuple[int, int]
@@ -87,7 +98,21 @@ class AgentForks:
             control.close()
             self.retire()
             return None
+
+        self._record_use(argv[0])
         return control
+
+    def _record_use(self, script: str) -> None:
+        self._cancel_timer()
+        if script != _FACTS:
+            self._serves_resources = True
+        if not self._serves_resources:
+            self._unused_timer = self._loop.call_later(UNUSED_S, self.retire)
+
+    def _cancel_timer(self) -> None:
+        if self._unused_timer is not None:
+            self._unused_timer.cancel()
+        self._unused_timer = None
 
     def _connect(self, python: tuple[str, ...], environment: dict[str, str]) -> socket.socket:
         started_with = python, _identify_file(python[0]), environment
@@ -114,3 +139,5 @@ class AgentForks:
             self._reap(self._pid)
         self._link = None
         self._pid = 0
+        self._serves_resources = False
+        self._cancel_timer()

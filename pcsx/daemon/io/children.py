@@ -173,7 +173,7 @@ class Children:
         """Cancelled preloaded agents that may still be logging out, by process id."""
 
         self._null = os.open(os.devnull, os.O_RDWR | os.O_CLOEXEC)
-        self._forks = AgentForks(self._start_fork_server, self._reap_later)
+        self._forks = AgentForks(loop, self._start_fork_server, self._reap_later)
         _make_descriptors_uninheritable()
 
     def __len__(self) -> int:

@@ -10,10 +10,8 @@ import os
 from collections.abc import AsyncIterator, Callable
 from contextlib import suppress
 from ipaddress import ip_address
+from types import ModuleType
 from typing import Any, Final
-
-lazy from zeroconf import DNSQuestionType, ServiceInfo, ServiceStateChange
-lazy from zeroconf.asyncio import AsyncServiceBrowser, AsyncZeroconf
 
 from pcsx.daemon.effects import Announce
 from pcsx.daemon.events import NodeDiscovered
@@ -65,7 +63,7 @@ class MdnsDiscovery:
     async def _register(self, zeroconf: Any, order: Announce, addresses: list[str]) -> None:
         # Discovery is optional, so no error of the library may stop the daemon.
         with suppress(Exception):
-            info = ServiceInfo(
+            info = _import_zeroconf().ServiceInfo(
                 SERVICE,
                 f"{self._label}.{SERVICE}",
                 port=self._port,
@@ -86,19 +84,21 @@ class MdnsDiscovery:
                 await self._search(zeroconf, until)
 
     async def _search(self, zeroconf: Any, until: float) -> None:
+        library = _import_zeroconf()
         names: dict[str, str] = {}
 
         def on_change(**change: Any) -> None:
-            if change["state_change"] is not ServiceStateChange.Removed and len(names) < MAX_FOUND:
+            is_removed = change["state_change"] is library.ServiceStateChange.Removed
+            if not is_removed and len(names) < MAX_FOUND:
                 names.setdefault(change["name"], change["service_type"])
 
         # A unicast answer would reach only one of the sockets that share the port of mDNS.
-        options = {"question_type": DNSQuestionType.QM}
-        browser = AsyncServiceBrowser(
+        options = {"question_type": library.DNSQuestionType.QM}
+        browser = library.asyncio.AsyncServiceBrowser(
             zeroconf.zeroconf,
             [SERVICE],
             handlers=[on_change],
-            question_type=DNSQuestionType.QM,
+            question_type=library.DNSQuestionType.QM,
         )
         reported: set[str] = set()
         while asyncio.get_running_loop().time() < until:
@@ -139,7 +139,7 @@ class MdnsDiscovery:
         if addresses:
             library = await asyncio.to_thread(_import_zeroconf)
             with contextlib.suppress(Exception):  # such as a network without multicast
-                zeroconf = library(interfaces=addresses)
+                zeroconf = library.asyncio.AsyncZeroconf(interfaces=addresses)
         try:
             yield zeroconf
         finally:
@@ -149,8 +149,11 @@ class MdnsDiscovery:
                         await zeroconf.async_close()
 
 
-def _import_zeroconf() -> Any:
-    return AsyncZeroconf
+def _import_zeroconf() -> ModuleType:
+    """Return the library. The first call reads the disk, so it must run in a thread."""
+    import zeroconf.asyncio  # at the top, every member would load it
+
+    return zeroconf
 
 
 async def _is_set_within(event: asyncio.Event, seconds: float) -> bool:

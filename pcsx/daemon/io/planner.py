@@ -8,6 +8,9 @@ input, and a *trial* is a test run of the scheduler on a proposed configuration 
 The worker (`worker.py`) answers jobs in the order in which they were sent, so each answer belongs
 to the first pending job. `PrepareLoss` is an order but not a job: it lets the worker plan ahead for
 the loss of a node, and has no answer.
+
+The worker is forked for the first order. It and the brain then copy each page that they touch, so
+an unused worker is ended, unless it keeps the state of a large cluster for incremental plans.
 """
 
 import asyncio
@@ -27,6 +30,10 @@ from pcsx.daemon.io.worker import HEADER, Frame, WorkerProcess
 
 IDLE_S: Final = 5.0
 """The worker is told that the cluster is idle this long after the last plan."""
+UNUSED_S: Final = 30.0
+"""The worker is ended after this long without an order."""
+SMALL_CLUSTER_PAIRS: Final = 200
+"""Up to this many pairs of a resource and a node, a new worker plans about as fast as the old."""
 HANG_S: Final = HANG_MS / 1000
 WATCH_STEP_S: Final = 0.25
 """A job's run time is counted in steps of this length, so that a pause here does not count."""
@@ -52,6 +59,10 @@ class _WorkerLostError(Exception):
     """The worker must be replaced. The text is the cause; it is empty if no job has failed."""
 
 
+class _WorkerUnusedError(Exception):
+    """The worker has no job, and is not worth its memory."""
+
+
 class Planner:
     """Sends jobs to the worker, and feeds its answers back as events.
 
@@ -74,12 +85,16 @@ class Planner:
         self._sent_idle = True
         """Whether the worker has been told that the cluster is idle. True before the first plan."""
         self._update_writer = UpdateWriter()
+        self._mirrored: Cib | None = None
+        """The configuration of which the worker keeps a copy."""
 
         self._orders: asyncio.Queue[_Job | PrepareLoss] = asyncio.Queue()
         """The orders that have not been sent yet. The jobs among them are already pending."""
         self._pending_jobs: list[_Job] = []
         """The unanswered jobs. The worker is running the first."""
         self._has_jobs = asyncio.Event()
+        self._is_needed = asyncio.Event()
+        """Set by each order, so that a worker is started if none is running."""
 
         self._began_s = 0.0
         """When the first pending job began, for measuring how long plans take."""
@@ -92,6 +107,7 @@ class Planner:
 
     def submit(self, order: _Job | PrepareLoss) -> None:
         """Send *order* to the worker. The answer comes as an event; `PrepareLoss` has none."""
+        self._is_needed.set()
         waiting = self._count_pending(type(order))
         match order:
             case ComputeStatus() if waiting >= STATUS_JOBS_MAX:
@@ -112,53 +128,56 @@ class Planner:
         return sum(type(job) is kind for job in self._pending_jobs)
 
     async def run(self) -> None:
-        """Send jobs and read results, replacing the worker whenever it is lost."""
+        """Send jobs and read results, starting a worker whenever one is needed."""
         while True:
-            cause = await self._serve()
-            exit_cause = await self._worker.end()
-            self._fail_or_requeue_jobs(
-                f"the worker process exited ({exit_cause})" if cause is None else cause
-            )
-            while not self._restart():  # noqa: ASYNC110
-                await asyncio.sleep(1)
+            if not self._worker.is_running:
+                await self._await_order()
+                if not self._start_worker():
+                    await asyncio.sleep(1)
+                    continue
 
-    def _restart(self) -> bool:
+            reason = await self._serve()
+            exit_cause = await self._worker.end()
+            if reason is None:
+                self._fail_or_requeue_jobs(f"the worker process exited ({exit_cause})")
+            elif isinstance(reason, _WorkerLostError):
+                self._fail_or_requeue_jobs(str(reason))
+
+    async def _await_order(self) -> None:
+        while self._orders.empty():
+            self._is_needed.clear()
+            await self._is_needed.wait()
+
+    def _start_worker(self) -> bool:
         try:
             self._worker.start()
         except OSError as error:
             self._fail_or_requeue_jobs(f"the worker process cannot be started: {error.strerror}")
             return False
         self._update_writer = UpdateWriter()
+        self._mirrored = None
         self._sent_idle = True
         self._began_s = time.monotonic()
         return True
 
-    async def _serve(self) -> str | None:
-        """Use the current worker until it is lost. Return None if it has exited.
-
-        Otherwise return why its current job has failed, or "" if that job was already answered.
-        """
+    async def _serve(self) -> Exception | None:
+        """Use the current worker until it must end, and return why; None if it has exited."""
         self._worker.socket.setblocking(False)
         reader, writer = await asyncio.open_connection(sock=self._worker.socket)
 
-        cause = None
+        reason: Exception | None = None
         try:
             async with asyncio.TaskGroup() as group:
                 group.create_task(self._read(reader))
                 group.create_task(self._write(writer))
                 group.create_task(self._enforce_timeout())
-        except BaseExceptionGroup as errors:
-            # Not `except*`: early releases of Python 3.11 wrap exceptions raised there in a group.
-            expected = (asyncio.IncompleteReadError, ConnectionError, _WorkerLostError)
-            _, unexpected = errors.split(expected)
-            if unexpected:
-                raise
-            cause = next(
-                (str(e) for e in errors.exceptions if isinstance(e, _WorkerLostError)), None
-            )
+        except* (_WorkerLostError, _WorkerUnusedError) as errors:
+            reason = errors.exceptions[0]
+        except* asyncio.IncompleteReadError, ConnectionError:
+            pass
         finally:
             writer.transport.abort()
-        return cause
+        return reason
 
     def _fail_or_requeue_jobs(self, cause: str) -> None:
         """Fail the lost worker's current job with *cause*, unless that is ""; requeue the rest.
@@ -303,17 +322,28 @@ class Planner:
 
     async def _next_order(self, writer: asyncio.StreamWriter) -> _Job | PrepareLoss:
         """Wait for an order. Meanwhile, tell the worker once if the cluster has become idle."""
-        while not self._sent_idle:
+        unused_s = 0.0
+        while not self._sent_idle or unused_s < UNUSED_S:
+            wait_s = UNUSED_S - unused_s if self._sent_idle else IDLE_S
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(IDLE_S):
+                async with asyncio.timeout(wait_s):
                     return await self._orders.get()
-            if (situation := self._idle_situation()) is not None:
+
+            unused_s = 0.0 if self._pending_jobs else unused_s + wait_s
+            if unused_s >= UNUSED_S and not self._has_large_mirror():
+                raise _WorkerUnusedError
+
+            if not self._sent_idle and (situation := self._idle_situation()) is not None:
                 await self._send_situation(writer, situation)
                 _send(writer, Frame.IDLE, 0, None)
                 self._sent_idle = True
         return await self._orders.get()
 
+    def _has_large_mirror(self) -> bool:
+        return self._mirrored is not None and _count_pairs(self._mirrored) > SMALL_CLUSTER_PAIRS
+
     async def _send_situation(self, writer: asyncio.StreamWriter, situation: Situation) -> None:
+        self._mirrored = situation.configuration
         for part in self._update_writer.parts(situation):
             _send(writer, Frame.PART, 0, part)
             await writer.drain()

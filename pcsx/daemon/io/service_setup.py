@@ -2,13 +2,10 @@
 
 import os
 import re
+import ssl
 import time
 from collections.abc import Iterator
-from datetime import UTC
 from typing import Final
-lazy import ssl
-
-lazy from cryptography import x509
 
 from pcsx.readiness.machine.needs import Unmet
 
@@ -23,14 +20,16 @@ def has_expired(path: str) -> bool:
     """Return whether the first certificate in the file *path* has expired."""
     if not os.path.isfile(path):
         return False
+
+    from cryptography import x509  # only a readiness fork needs it, and the brain stays smaller
+
     try:
         with open(path, "rb") as file:
             pem = _PEM_CERTIFICATE.search(file.read(_CERTIFICATE_BYTES))
         certificate = x509.load_pem_x509_certificate(pem[0] if pem else b"")
     except OSError, ValueError:
         return False  # the server's own test reports that
-    end = getattr(certificate, "not_valid_after_utc", None) or certificate.not_valid_after
-    return end.replace(tzinfo=UTC).timestamp() < time.time()
+    return certificate.not_valid_after_utc.timestamp() < time.time()
 
 
 def check_key_pair(certificate: str, key: str) -> Iterator[Unmet]:

@@ -12,8 +12,6 @@ These functions block, so they run in threads or before the event loop starts.
 """
 
 import contextlib
-import errno
-import fcntl
 import json
 import os
 import shutil
@@ -35,7 +33,6 @@ from pcsx.system import agent_key
 from pcsx.system.files import sync, write_atomically
 from pcsx.text.saved_text import text_of
 
-REPAIR_HINT: Final = "Repair the disk or free up space, then start pcsx."
 _MEMBER: Final = "member.json"
 REMOTE: Final = "remote.json"
 """The file that makes this machine a remote node."""
@@ -55,30 +52,18 @@ _FOUNDING: Final = "founding"
 
 
 class StateDirectory:
-    """The state directory. While it is open, no second daemon can use it."""
+    """The state directory, which the caller has locked (`state_lock.py`)."""
 
     def __init__(self, path: str, run_dir: str = "") -> None:
-        """Create and lock *path*. Raise `Failed` if it is in use or cannot be written.
+        """Use the directory *path*, and create it if necessary.
 
         Markers that last until the next reboot are kept in *run_dir*. If that is empty, they are
         permanent.
         """
         self.path = Path(path)
+        self.path.mkdir(mode=0o700, parents=True, exist_ok=True)
         self._run_dir = run_dir
         self._run = Path(run_dir, _CLEARED_AT_REBOOT) if run_dir else None
-        try:
-            self.path.mkdir(mode=0o700, parents=True, exist_ok=True)
-            self._lock = os.open(self.path / "lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
-        except OSError as error:
-            hint = "Run it as root, or choose another directory with --state-dir."
-            if error.errno in (errno.EROFS, errno.EIO, errno.ENOSPC):
-                hint = REPAIR_HINT
-            raise Failed(f"cannot store state in {path}: {error.strerror}", hint) from error
-        try:
-            fcntl.flock(self._lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except OSError as error:
-            text = f"another daemon is using the state directory {path}"
-            raise Failed(text, "Each daemon needs its own --state-dir.") from error
 
     def identity(self) -> bytes:
         """Return this node's private key; create one if the node is not in a cluster."""

@@ -23,6 +23,7 @@ from pcsx.daemon.effects import CloseStream, SendStream, TrustStream
 from pcsx.daemon.events import StreamClosed, StreamData, StreamOpened
 from pcsx.daemon.io.fips_mode import usable_suites
 from pcsx.daemon.io.state import StateDirectory
+from pcsx.daemon.io.state_lock import lock_state_directory
 from pcsx.daemon.io.streams import Streams
 from pcsx.daemon.io.world import log, notify
 from pcsx.daemon.witness.witness import (
@@ -182,6 +183,7 @@ class WitnessDaemon:
         self._settings = settings
         self.files = Files(settings.state_dir)
         self.files.create_directories()
+        lock_state_directory(settings.state_dir)
         self._state = StateDirectory(settings.state_dir)
 
         states = self.files.read_voter_states()

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from pcsx.daemon.io.own_addresses import own_addresses, routed_addresses
-from pcsx.daemon.io.state import StateDirectory
+from pcsx.daemon.io.state_lock import lock_state_directory
 from pcsx.daemon.io.tcp_peers import peers_of
 from pcsx.daemon.io.witness import Files, describe_clusters, new_token
 from pcsx.daemon.witness.dependents import LISTEN_MS, dependent_clusters
@@ -136,11 +136,10 @@ def _require_safe_restart(files: Files, address: str, port: int) -> None:
 
 
 def _forget_cluster(files: Files, state_dir: str, cluster: str) -> None:
-    lock = StateDirectory(state_dir)  # fails while the witness is running
+    lock_state_directory(state_dir)  # fails while the witness is running
     if cluster not in files.read_voter_states():
         raise Failed(
             f"cluster {cluster!r} is not registered with this witness",
             "To list the clusters, run: pcsx witness status",
         )
     files.forget(cluster)
-    del lock

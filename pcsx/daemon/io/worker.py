@@ -1,10 +1,10 @@
 """The worker process, which runs the scheduler so that a long plan does not block the daemon.
 
 It is forked from the *brain*, the daemon's main process, and runs one job at a time: a plan, a
-status for a client, or a trial run for a proposed change. `planner.py` sends the jobs, and replaces
-the worker if it fails or hangs. The worker keeps a copy of the CIB and receives changes over a
-socket pair (`cib/changes/planning_updates.py`). A status job brings its own CIB, because the user
-may not be allowed to read everything.
+status for a client, or a trial run for a proposed change. `planner.py` starts it, sends the jobs,
+and ends it if it fails, hangs or is not needed. The worker keeps a copy of the CIB and receives
+changes over a socket pair (`cib/changes/planning_updates.py`). A status job brings its own CIB,
+because the user may not be allowed to read everything.
 
 If planning is slow in this cluster, the worker uses idle time to plan for the loss of each node
 (`loss_planning.py`).
@@ -94,15 +94,15 @@ class Frame(IntEnum):
 
 
 class WorkerProcess:
-    """The current worker: its `pid`, and the brain's end of its `socket`.
+    """The worker, while it `is_running`: its `pid`, and the brain's end of its `socket`.
 
-    The first one is forked before any thread starts. A later one may inherit a lock that a thread
-    held; then it hangs, and is replaced like any other.
+    A worker may inherit a lock that a thread of the brain held. Then it hangs, and is replaced like
+    any other.
     """
 
     def __init__(self, state_of: StatusFunction) -> None:
         self._state_of = state_of
-        self.start()
+        self.is_running = False
 
     def start(self) -> None:
         """Fork a new worker. Raise `OSError` if that is impossible."""
@@ -115,9 +115,11 @@ class WorkerProcess:
             undo.pop_all()
         self.pid = pid
         self.socket = ours
+        self.is_running = True
 
     async def end(self) -> str:
         """Kill the worker, and return how it exited. One that hangs in the kernel is abandoned."""
+        self.is_running = False
         os.kill(self.pid, signal.SIGKILL)
         for _ in range(_EXIT_POLLS):
             await asyncio.sleep(0.02)
@@ -132,6 +134,7 @@ def _become_worker(sock: socket.socket, brain: int, state_of: StatusFunction) ->
     status = 1
     try:
         die_with_parent(brain)
+        gc.freeze()  # a collection of the brain's objects would copy all of their pages
         signal.set_wakeup_fd(-1)
         signal.signal(signal.SIGINT, signal.SIG_IGN)
         signal.signal(signal.SIGTERM, signal.SIG_DFL)
@@ -242,8 +245,8 @@ def _serve(sock: socket.socket, state_of: StatusFunction) -> None:
 class _GarbageCollector:
     """Collects garbage only occasionally.
 
-    A collection visits all loaded objects. After each short job, it would take several times as
-    long as the job.
+    A collection visits all of the worker's objects. After each short job, it would take several
+    times as long as the job.
     """
 
     def __init__(self) -> None:
@@ -254,9 +257,7 @@ class _GarbageCollector:
         began_s = time.process_time()
         if began_s < self._due_s:
             return
-        gc.unfreeze()
         gc.collect()
-        gc.freeze()
         ended_s = time.process_time()
         self._due_s = ended_s + _WORK_PER_COLLECTION * (ended_s - began_s)
 

@@ -34,5 +34,5 @@ def command(run: Run, arguments: tuple[str, ...]) -> None:
     Example: on a cluster node
         pcsx quorum witness add TOKEN
     """
-    main = import_module("pcsx.daemon.main").witness_main
+    main = import_module("pcsx.daemon.io.witness_main").witness_main
     run.set_exit_status(int(main(list(arguments), run.acts)))

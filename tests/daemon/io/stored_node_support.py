@@ -7,6 +7,7 @@ import pytest
 from pcsx.daemon.effects import StoreNewCluster, WriteDecision
 from pcsx.daemon.io import disk, stored_node
 from pcsx.daemon.io.state import StateDirectory
+from pcsx.daemon.io.state_lock import lock_state_directory
 from pcsx.ring.config import Address, RingConfig, RingNode
 from pcsx.ring.log import wal
 from pcsx.ring.port import EntryKind, HardState, LogEntry, Persist, Persisted, Snapshot
@@ -30,6 +31,7 @@ def write(place: Path, *persists: Persist) -> None:
 def state(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> StateDirectory:
     monkeypatch.setattr(wal, "SEGMENT_BYTES", 8192)
     monkeypatch.setattr(disk, "BALLAST_BYTES", 4096)
+    lock_state_directory(str(tmp_path / "state"))
     directory = StateDirectory(str(tmp_path / "state"))
     node = RingNode(
         1, NodeName("a"), (Address("127.0.0.1", 5450),), public_of(directory.identity())

@@ -142,3 +142,13 @@ def test_agent_that_cannot_be_imported_fails_only_its_own_call(daemon, monkeypat
         exit = daemon.call("")
     assert exit.code == 1 and b"no_such_module" in exit.stderr
     assert daemon.find_server() == server
+
+
+@pytest.mark.parametrize("serves_resources", [True, False])
+def test_unused_server_stays_only_for_resources(daemon, monkeypatch, serves_resources):
+    monkeypatch.setattr(agent_forks, "UNUSED_S", 0.0)
+    if not serves_resources:
+        monkeypatch.setattr(agent_forks, "_FACTS", daemon.argv[-2])
+
+    server = daemon.find_server()
+    assert daemon.retired_servers == ([] if serves_resources else [server])

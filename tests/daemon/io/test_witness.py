@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from pcsx.daemon.io.witness import Files, WitnessDaemon, WitnessSettings, new_token
-from pcsx.daemon.main import witness_main
+from pcsx.daemon.io.witness_main import witness_main
 from pcsx.daemon.witness.witness import UseToken
 from pcsx.errors import Failed
 from pcsx.ring.transport.first_trust import Token

@@ -72,6 +72,7 @@ def _with_worker(
     log: Callable[[str], None] = lambda text: None,
 ) -> None:
     process = WorkerProcess(state_of)
+    process.start()
     pid = process.pid
 
     async def run() -> None:
@@ -354,3 +355,28 @@ def test_states_and_trials_beyond_the_limits_are_answered_at_once() -> None:
         StatusComputed(STATUS_JOBS_MAX, None),
         PlanTried(TRIALS_MAX, "", is_busy=True),
     ]
+
+
+@pytest.mark.parametrize(("pairs_max", "is_kept"), [(16, False), (15, True)])
+def test_unused_worker_is_kept_only_for_a_large_cluster(monkeypatch, pairs_max, is_kept):
+    monkeypatch.setattr(brains_end, "IDLE_S", 0.01)
+    monkeypatch.setattr(brains_end, "UNUSED_S", 0.05)
+    monkeypatch.setattr(brains_end, "SMALL_CLUSTER_PAIRS", pairs_max)
+    failures: list[str] = []
+
+    async def act(planner: Planner, answers: asyncio.Queue[Any], pid: int) -> None:
+        planner.submit(PlanTransition(1, _situation(), NOON))
+        first = await asyncio.wait_for(answers.get(), 30)
+
+        await asyncio.sleep(0.5)
+        async with asyncio.timeout(30):
+            while not is_kept and os.path.exists(f"/proc/{pid}"):  # noqa: ASYNC110, ASYNC240
+                await asyncio.sleep(0.05)
+        assert planner._worker.is_running == is_kept
+
+        planner.submit(PlanTransition(2, _situation(), NOON))
+        second = await asyncio.wait_for(answers.get(), 30)
+        assert second.transition == first.transition is not None
+
+    _with_worker(act, log=failures.append)
+    assert failures == []
