@@ -143,9 +143,7 @@ class Call:
 
 def is_killable(agent: tuple[str, str, str]) -> bool:
     """Return whether *agent* has a stop that kills (`Call.is_kill`)."""
-    if agent[0] in ("systemd", "service"):
-        return unit_of(agent[2]).endswith((".service", ".timer"))
-    return agent in KILLABLE_AGENTS
+    return agent[0] in ("systemd", "service") or agent in KILLABLE_AGENTS
 
 
 def invocation_of(

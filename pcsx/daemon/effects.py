@@ -397,6 +397,10 @@ class GuardUnits:
     lifted: frozenset[str]
     start_records: frozenset[tuple[str, str]] = frozenset()
     """Each unit that an agent starts, with the file that exists while the agent may do so."""
+    managed_units: frozenset[str] = frozenset()
+    """The units that the daemon starts, guarded or not. A guard covers all units of the service."""
+    resource_units: frozenset[str] = frozenset()
+    """The units of all resources. None of them counts as a part of another's service."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -363,3 +363,72 @@ def test_the_witness_goes_on_with_the_state_that_root_made(node: Node):
     assert node.run("systemctl restart pcsx-witness").returncode == 0
     assert "pair (" in node.pcsx("witness status")
     node.run("systemctl kill -s KILL p2 p3; systemctl stop pcsx-witness")
+
+
+SLOW_WORKER = (
+    "[Service]\nRestart=always\nExecStart=/bin/sh -c 'trap \"sleep 3; exit\" TERM; sleep 1000000'\n"
+    "KillMode=mixed\nTimeoutStopSec=3\n"
+)
+SLEEPER = "[Service]\nExecStart=/bin/sleep 1000000\n"
+
+
+def install(node: Node, units: dict[str, str]) -> None:
+    for name, text in units.items():
+        (node.place / "share" / name).write_text(text)
+        node.run(f"cp /rig/{name} /etc/systemd/system/")
+    node.run("systemctl daemon-reload")
+
+
+def test_worker_stops_with_its_unit_and_starts_only_with_it(node: Node):
+    install(
+        node,
+        {
+            "shop.service": f"[Unit]\nWants=workers.target mail.service\n{SLEEPER}",
+            "workers.target": "[Unit]\nPartOf=shop.service\nWants=worker@1.service\n",
+            "worker@.service": SLOW_WORKER,
+            "mail.service": SLEEPER,
+        },
+    )
+    node.pcsx("resource create shop systemd:shop --wait=30")
+    until(lambda: node.state("worker@1") == "active", 20, "the worker is running")
+    until(lambda: "pcsx-guard" in node.run("systemctl cat worker@1").stdout, 20, "a guard")
+
+    node.pcsx("resource disable shop --wait=30")
+    assert node.state("worker@1") in ("inactive", "failed")
+    assert node.state("mail") == "active"
+
+    node.run("systemctl start worker@1")
+    assert node.state("worker@1") != "active"
+
+    # What is left after maintenance is found, although the unit itself is not running.
+    node.pcsx("maintenance on")
+    node.run("systemctl start worker@1")
+    assert node.state("worker@1") == "active"
+    node.pcsx("--force maintenance off")
+    until(lambda: node.state("worker@1") in ("inactive", "failed"), 30, "the worker has stopped")
+
+    node.pcsx("resource cleanup shop")
+    node.pcsx("resource enable shop --wait=30")
+    until(lambda: node.state("worker@1") == "active", 20, "the worker is running again")
+    node.pcsx("resource delete shop")
+
+
+@pytest.mark.parametrize(
+    ("accept", "service", "port"), [("no", "one.service", 9001), ("yes", "each@.service", 9002)]
+)
+def test_stop_of_a_socket_ends_what_it_has_started(node: Node, accept, service, port):
+    name = service.removesuffix(".service").removesuffix("@")
+    socket = f"[Socket]\nListenStream=127.0.0.1:{port}\nAccept={accept}\n"
+    install(node, {f"{name}.socket": socket, service: SLEEPER})
+
+    def list_running() -> str:
+        return node.run(f"systemctl list-units --no-legend --state=active '{name}*.service'").stdout
+
+    node.pcsx(f"resource create {name} systemd:{name}.socket --wait=30")
+    node.run(f"exec 3<>/dev/tcp/127.0.0.1/{port}; sleep 1")
+    until(list_running, 20, "the socket has started a service")
+    node.run("systemctl daemon-reload")  # systemd forgets which instances the socket has started
+
+    node.pcsx(f"resource disable {name} --wait=30")
+    assert not list_running()
+    node.pcsx(f"resource delete {name}")

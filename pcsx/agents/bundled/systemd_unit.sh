@@ -6,7 +6,7 @@ export LC_ALL=C
 
 unit=$1
 case $unit in
-    *.service | *.socket | *.mount | *.timer | *.path) ;;
+    *.service | *.socket | *.mount | *.timer | *.path | *.target) ;;
     *) unit=$unit.service ;;
 esac
 run=${PCSX_UNIT_RUN_DIR:-/run/systemd/system}

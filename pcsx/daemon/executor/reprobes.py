@@ -9,7 +9,7 @@ import json
 from collections.abc import Mapping
 from typing import Final
 
-from pcsx.agents.outcome import NOT_RUNNING, OK, RUNNING_PROMOTED, plain
+from pcsx.agents.outcome import GENERIC, NOT_RUNNING, OK, RUNNING_PROMOTED, plain
 from pcsx.daemon.state.extra_copies import EXTRA_COPIES, PROMOTED, STARTED, copies_in
 from pcsx.daemon.state.messages import Pairs
 from pcsx.daemon.state.node_states import DONE, PENDING, NodeHistory, failed
@@ -52,6 +52,8 @@ def is_confirmed(history: NodeHistory, probe: OpRecord) -> bool:
 
 def is_stopped(history: NodeHistory, probe: OpRecord) -> bool:
     """Return whether *probe* confirms that a resource which was stopped here still is."""
+    if _has_found_remains(probe):
+        return False
     if probe.rc in _CANNOT_WORK_HERE:
         # The files of a passive node may be on a file system that is mounted elsewhere. A record
         # would ban the resource from this node, or even stop it everywhere.
@@ -61,6 +63,11 @@ def is_stopped(history: NodeHistory, probe: OpRecord) -> bool:
         # on two nodes, and restart the healthy copy at the end of every maintenance.
         return True
     return probe.status == DONE and plain(probe.rc) == NOT_RUNNING
+
+
+def _has_found_remains(probe: OpRecord) -> bool:
+    """Return whether *probe* found a unit stopped, but other parts of its service running."""
+    return probe.agent[0] == "systemd" and (probe.status, probe.rc) == (DONE, GENERIC)
 
 
 def _has_failed_before(history: NodeHistory, probe: OpRecord) -> bool:
@@ -89,9 +96,11 @@ def extra_role(history: NodeHistory, probe: OpRecord) -> str | None:
     """
     code = plain(probe.rc)
     resource = probe.resource
+    was_stopped = not history.may_run(resource)
+    if was_stopped and _has_found_remains(probe):
+        return STARTED
     if not is_conclusive(probe):
         return None
-    was_stopped = not history.may_run(resource)
     if code == RUNNING_PROMOTED and (was_stopped or recorded_state(history, resource) == OK):
         return PROMOTED
     return STARTED if was_stopped and code == OK else ""

@@ -33,6 +33,36 @@ class GuardFiles:
         self._warn = warn
         self._units = Path(units)
         self._permits = Path(permits)
+        self._members: dict[str, frozenset[str]] = {}
+        """The other units of each managed unit's service. Their permits are links to its own."""
+
+    def set_members(self, unit: str, members: frozenset[str]) -> None:
+        """Let *members* start whenever *unit* may."""
+        # A former member keeps its guard for a moment, and must be able to start.
+        former_members = self._members.get(unit, frozenset()) - members
+        self._members[unit] = members
+        for member in sorted(former_members | members):
+            self._link_member(member)
+
+    def prune_members(self, *, guarded: frozenset[str], resource_units: frozenset[str]) -> None:
+        """Forget the members of units that are not *guarded*, and those that are resources now."""
+        for unit in sorted(self._members.keys() - guarded):
+            self.set_members(unit, frozenset())
+            del self._members[unit]
+
+        # These get permits of their own, which a link must not replace.
+        self._members = {unit: members - resource_units for unit, members in self._members.items()}
+
+    def _link_member(self, member: str) -> None:
+        owners = [self._permits / unit for unit in self._members if member in self._members[unit]]
+
+        # Of several services, one that is running here may need the member.
+        owners.sort(key=lambda permit: (not permit.exists(), permit))
+        self._write_link(member, str(owners[0]) if owners else os.devnull)
+
+    def _relink_members(self, unit: str) -> None:
+        for member in sorted(self._members.get(unit, ())):
+            self._link_member(member)
 
     def permit(self, unit: str) -> None:
         """Let *unit* start. This never blocks, because the permits are in memory."""
@@ -40,6 +70,10 @@ class GuardFiles:
 
     def permit_while(self, unit: str, path: str) -> None:
         """Let *unit* start whenever *path* exists. systemd's condition follows the link."""
+        self._write_link(unit, path)
+        self._relink_members(unit)
+
+    def _write_link(self, unit: str, path: str) -> None:
         staged = self._permits / f".{unit}"
         try:
             self._permits.mkdir(parents=True, exist_ok=True)
@@ -55,6 +89,7 @@ class GuardFiles:
             (self._permits / unit).unlink(missing_ok=True)
         except OSError as error:
             self._warn(f"cannot remove the permit of {unit} ({error.strerror}), {_CONSEQUENCE}")
+        self._relink_members(unit)
 
     def write(self, units: Collection[str]) -> bool:
         """Guard exactly *units*; return whether any file has changed."""

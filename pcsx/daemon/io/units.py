@@ -7,6 +7,8 @@ from stopping it before this daemon at shutdown. A unit that is found running ge
 ordering. An operation outlasts a re-execution of systemd. If systemd cannot be reached at all, or
 an init script takes precedence, the invocation's program runs instead.
 
+Stops, kills, monitors and guards apply to all units of the service (`unit_members.py`).
+
 The unit file of an `ocf:pcsx:app` resource is created and removed together with its drop-in. Other
 units are always there, so they get a start guard (`common/start_guards.py`).
 """
@@ -23,6 +25,7 @@ from typing import Any, Final
 from pcsx.agents.command_unit import UNIT_PREFIX
 from pcsx.agents.outcome import GENERIC, INSTALLED, NOT_RUNNING, OK, UNIMPLEMENTED
 from pcsx.agents.types import Exit, Invocation, UnitTask
+from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import GuardUnits
 from pcsx.daemon.events import UnitChanged
 from pcsx.daemon.io import started
@@ -39,10 +42,16 @@ from pcsx.daemon.io.dbus import (
 )
 from pcsx.daemon.io.guard_files import GuardFiles
 from pcsx.daemon.io.threads import in_a_thread
+from pcsx.daemon.io.unit_members import (
+    CHANGING,
+    RUNNING,
+    UNIT,
+    MemberUnit,
+    find_cgroups,
+    find_members,
+)
 
-UNIT: Final = "org.freedesktop.systemd1.Unit"
 SERVICE: Final = "org.freedesktop.systemd1.Service"
-TIMER: Final = "org.freedesktop.systemd1.Timer"
 DROP_INS: Final = "/run/systemd/system"
 DROP_IN: Final = "zz-pcsx.conf"
 """systemd applies drop-ins in name order, so our `Restart=no` overrides `override.conf`."""
@@ -52,8 +61,6 @@ PCSX_UNIT: Final = "pcsx.service"
 ORDER: Final = f"[Unit]\nBefore={PCSX_UNIT}\n"
 """The part of a drop-in that makes systemd stop the unit only after this daemon."""
 
-RUNNING: Final = frozenset(("active", "reloading", "refreshing"))
-CHANGING: Final = frozenset(("activating", "deactivating", "maintenance"))
 _AWAITING_EXIT: Final = frozenset(("stop-sigterm", "final-sigterm"))
 """Values of `SubState` in which systemd has signalled a service, and waits for its processes."""
 _NO_UNIT_ERRORS: Final = ("NoSuchUnit", "LoadFailed", "InvalidName", "UnitMasked", "BadUnitSetting")
@@ -73,6 +80,10 @@ KILLED_S: Final = 10.0
 POLL_S: Final = 0.1
 """Interval in seconds between checks of a unit that is changing."""
 KILL_INTERVAL_S: Final = 0.05
+RUN_SHARE: Final = 0.5
+"""The part of a stop's timeout in which a run that a timer has started may finish."""
+EXIT_SHARE: Final = 0.75
+"""The part of a stop's timeout after which the other members are killed, to avoid fencing."""
 SHUTDOWN_POLL_S: Final = 1.0
 """Interval in seconds between checks, during a stop, whether systemd is stopping this daemon."""
 FIRST_CONNECTION_S: Final = 5.0
@@ -81,6 +92,18 @@ _JOB_HINT: Final = "a command that is meant to exit needs schedule= in pcsx reci
 SUPPORTED_ACTIONS: Final = frozenset(("start", "stop", "monitor", "status", "reload"))
 
 Spawn = Callable[[Coroutine[Any, Any, None]], asyncio.Task[None]]
+
+
+@dataclass(frozen=True, slots=True)
+class _Stop:
+    """A stop of the service of *unit*. Only one that *is_kill* kills *unit* itself."""
+
+    unit: str
+    is_kill: bool
+    runs_end_ms: int
+    """When a member that a timer has started is stopped."""
+    kill_ms: int
+    """When the members are killed."""
 
 
 class Units:
@@ -235,19 +258,22 @@ class Units:
     async def _perform(self, unit_task: UnitTask, timeout_ms: int) -> tuple[int, str]:
         """Return the OCF code and the reason for the result of *unit_task*."""
         began_ms = self._clock_ms()
+        grace_ms = 0 if unit_task.is_kill else timeout_ms
+        stop = _Stop(
+            unit_task.unit,
+            is_kill=unit_task.is_kill,
+            runs_end_ms=began_ms + int(grace_ms * RUN_SHARE),
+            kill_ms=began_ms + int(grace_ms * EXIT_SHARE),
+        )
+
         while True:
             bus = await self._wait_for_manager()
             try:
                 match unit_task.task:
                     case "start":
                         return await self._start(bus, unit_task)
-                    case "stop" if unit_task.is_kill:
-                        return await self._kill(bus, unit_task.unit)
                     case "stop":
-                        code, reason = await self._stop(bus, unit_task.unit)
-                        if code == OK and unit_task.unit.endswith(".timer"):
-                            await self._end_timer_job(bus, unit_task.unit, began_ms, timeout_ms)
-                        return code, reason
+                        return await self._stop(bus, stop)
                     case "reload":
                         async with self._changing(unit_task.unit):
                             return await self._run_job(bus, "ReloadUnit", unit_task.unit)
@@ -284,6 +310,11 @@ class Units:
                     await self._reload_manager(bus)
                 self._unloaded_drop_ins.remove(unit)
 
+            # After a reboot, the members' guards are there before their permits.
+            if self._guards is not None and unit in self._wanted_guards.units:
+                members = await self._find_guardable_members(bus, unit)
+                self._guards.set_members(unit, members)
+
             code, reason = await self._run_job(bus, "StartUnit", unit)
             if code != OK:
                 return code, f"{reason}{await self._describe_result(bus, path)}"
@@ -295,104 +326,99 @@ class Units:
                 return GENERIC, f"{unit} is {state}{await self._describe_result(bus, path)}"
             return OK, ""
 
-    async def _stop(self, bus: Bus, unit: str, keep_files_s: float = 0) -> tuple[int, str]:
-        """Stop *unit*. While processes survive, wait, so that the operation times out.
+    async def _stop(self, bus: Bus, stop: _Stop) -> tuple[int, str]:
+        """Stop all units of a service. While any of it survives, wait, so that the stop times out.
 
         Reporting success too early would let another node start the service while it runs here.
         """
+        unit = stop.unit
         has_crashed = self._states.get(unit) in ("failed", "inactive") and self._has_drop_in(unit)
-        async with self._changing(unit):
-            path = await self._load_unit(bus, unit)
-            mode = "ignore-dependencies" if await self._is_daemon_stopping(bus) else "replace"
-            try:
-                code, reason = await self._run_job(bus, "StopUnit", unit, mode)
-            except DbusError as error:
-                if not error.name.endswith(_NO_UNIT_ERRORS):
-                    raise
-                # the unit was unloaded; its state is checked below
-                reason = str(error)
-                code = OK
-            if code != OK:
-                return code, reason
 
-            state = await self._wait_until_settled(bus, path, unit)
-            if state in RUNNING:
-                return GENERIC, f"{unit} is still {state}{': ' if reason else ''}{reason}"
-            while state == "failed" and (pids := await self._surviving_pids(bus, path, unit)):
-                self._states[unit] = f"failed, with processes {pids} still running"
-                await asyncio.sleep(POLL_S)
-
-        delay_s = max(keep_files_s, RECOVERY_S if has_crashed else 0)
-        self._begin_task(self._remove_files(bus, unit, delay_s))
-        return OK, ""
-
-    async def _kill(self, bus: Bus, unit: str) -> tuple[int, str]:
-        """Stop *unit* without giving its processes any time to exit."""
-        if unit.endswith(".timer"):
-            code, reason = await self._stop(bus, unit)
-            if code == OK:
-                await self._end_timer_job(bus, unit, self._clock_ms(), timeout_ms=0)
-            return code, reason
-
-        killer = self._begin_task(self._kill_repeatedly(bus, unit))
+        # Concurrently, because the unit's job may be waiting for that of a member.
+        killer = self._begin_task(self._kill_repeatedly(bus, stop))
         try:
-            return await self._stop(bus, unit, KILLED_S)
+            async with self._changing(unit):
+                code, reason = await self._stop_own_unit(bus, unit)
+                if code != OK:
+                    return code, reason
+                await self._stop_remains(bus, stop)
         finally:
             killer.cancel()
 
-    async def _kill_repeatedly(self, bus: Bus, unit: str) -> None:
-        """Send SIGKILL to the processes of the service *unit*, until this task is cancelled."""
+        delay_s = RECOVERY_S if has_crashed else 0
+        self._begin_task(self._remove_files(bus, unit, KILLED_S if stop.is_kill else delay_s))
+        return OK, ""
+
+    async def _stop_own_unit(self, bus: Bus, unit: str) -> tuple[int, str]:
+        path = await self._load_unit(bus, unit)
+        try:
+            code, reason = await self._run_job(bus, "StopUnit", unit, await self._stop_mode(bus))
+        except DbusError as error:
+            if not error.name.endswith(_NO_UNIT_ERRORS):
+                raise
+            # the unit was unloaded; its state is checked below
+            reason = str(error)
+            code = OK
+        if code != OK:
+            return code, reason
+
+        state = await self._wait_until_settled(bus, path, unit)
+        if state in RUNNING:
+            return GENERIC, f"{unit} is still {state}{': ' if reason else ''}{reason}"
+        return OK, ""
+
+    async def _stop_remains(self, bus: Bus, stop: _Stop) -> None:
+        """Stop the members that systemd has not stopped, and wait until nothing is left."""
         while True:
-            with contextlib.suppress(DbusError, Disconnected):  # the result of the stop decides
-                path = await self._load_unit(bus, unit)
+            # Search anew each time, because a member can start others until it has stopped.
+            members = await self._find_unshared_members(bus, stop.unit)
+            state = members[0].state
+            unfinished = [member for member in members if member.is_active or member.has_job]
+            names = [member.name for member in unfinished]
+            remains = names or await _list_survivors(bus, members)
+            if not remains:
+                self._states[stop.unit] = state
+                return
 
-                # Spare `ExecStop=`. It may be all that ends a container or a kernel thread, and
-                # the unit would count as stopped without it.
-                awaits_exit = await bus.property(path, UNIT, "SubState") in _AWAITING_EXIT
-                whom = "all" if awaits_exit else "main"
-                arguments = (unit, whom, int(signal.SIGKILL))
-                await bus.call(MANAGER_PATH, MANAGER, "KillUnit", "ssi", *arguments)
-            await asyncio.sleep(KILL_INTERVAL_S)
+            self._states[stop.unit] = f"{state}, with {', '.join(remains)} still running"
+            for member in unfinished:
+                await self._request_stop(bus, member, stop)
+            await asyncio.sleep(KILL_INTERVAL_S if stop.is_kill else POLL_S)
 
-    async def _end_timer_job(self, bus: Bus, timer: str, began_ms: int, timeout_ms: int) -> None:
-        """End the service that the stopped *timer* has started, or the next node would overlap it.
-
-        It has half of the stop's timeout to finish, and another quarter to exit after SIGTERM.
-        """
-        service = str(await bus.property(await self._load_unit(bus, timer), TIMER, "Unit"))
-        # A service that is a resource itself is stopped by its own operation.
-        if not service.endswith(".service") or self._has_drop_in(service):
+    async def _request_stop(self, bus: Bus, member: MemberUnit, stop: _Stop) -> None:
+        is_in_a_run = member.is_scheduled and member.is_active and member.sub_state != "exited"
+        if is_in_a_run and self._clock_ms() < stop.runs_end_ms:
             return
 
-        path = await self._load_unit(bus, service)
-        is_stopping = False
-        while await bus.property(path, UNIT, "ActiveState") in RUNNING | CHANGING:
-            elapsed_ms = self._clock_ms() - began_ms
-            has_exited = await bus.property(path, UNIT, "SubState") == "exited"
-            if not is_stopping and (has_exited or elapsed_ms >= timeout_ms / 2):
-                with contextlib.suppress(DbusError):  # its state decides, not this request
-                    await bus.call(MANAGER_PATH, MANAGER, "StopUnit", "ss", service, "replace")
-                is_stopping = True
-            if elapsed_ms >= timeout_ms * 3 / 4:
-                with contextlib.suppress(DbusError):  # it has just exited
-                    arguments = (service, "all", int(signal.SIGKILL))
-                    await bus.call(MANAGER_PATH, MANAGER, "KillUnit", "ssi", *arguments)
-            self._states[timer] = f"inactive, but {service} is still running"
-            await asyncio.sleep(POLL_S)
-        self._states[timer] = "inactive"
+        with contextlib.suppress(DbusError):  # its state decides, not this request
+            mode = await self._stop_mode(bus)
+            await bus.call(MANAGER_PATH, MANAGER, "StopUnit", "ss", member.name, mode)
 
-    async def _surviving_pids(self, bus: Bus, path: str, unit: str) -> str:
-        """Return the ids of processes that systemd could not kill, or "".
+    async def _stop_mode(self, bus: Bus) -> str:
+        return "ignore-dependencies" if await self._is_daemon_stopping(bus) else "replace"
 
-        Such processes are blocked in the kernel, for example on a hung disk, and may still write to
-        it.
-        """
-        with contextlib.suppress(DbusError):
-            if await bus.property(path, SERVICE, "KillMode") not in ("control-group", "mixed"):
-                return ""  # the unit leaves these processes running on purpose
-            (processes,) = await bus.call(MANAGER_PATH, MANAGER, "GetUnitProcesses", "s", unit)
-            return " ".join(str(process[1]) for process in processes)
-        return ""
+    async def _kill_repeatedly(self, bus: Bus, stop: _Stop) -> None:
+        """Send SIGKILL to the members from the time that *stop* sets, until this is cancelled."""
+        await asyncio.sleep(max(0, stop.kill_ms - self._clock_ms()) / 1000)
+        while True:
+            with contextlib.suppress(DbusError, Disconnected):  # the result of the stop decides
+                members = await self._find_unshared_members(bus, stop.unit)
+                if not stop.is_kill:
+                    members = members[1:]
+                for member in members:
+                    await _kill_member(bus, member)
+            await asyncio.sleep(KILL_INTERVAL_S)
+
+    async def _find_unshared_members(self, bus: Bus, unit: str) -> tuple[MemberUnit, ...]:
+        """Return *unit*, and then those of its members that no other running resource needs."""
+        members = await find_members(bus, unit, self.is_resource)
+        return tuple(member for member in members if not member.is_shared)
+
+    def is_resource(self, unit: str) -> bool:
+        """Return whether *unit* is the own unit of a resource, and so no member of another."""
+        if unit in self._wanted_guards.resource_units or unit.startswith(UNIT_PREFIX):
+            return True
+        return self._has_drop_in(unit)  # it may have been deleted, and not have stopped yet
 
     async def _monitor(self, bus: Bus, unit: str) -> tuple[int, str]:
         path = await self._load_unit(bus, unit)
@@ -402,22 +428,28 @@ class Units:
                 self._begin_task(self._add_stop_ordering(bus, unit))
             return OK, ""
 
+        # "Not running" would let the service start elsewhere without a stop here.
+        reason = await self._describe_stopped(bus, path, unit, state)
+        members = await self._find_unshared_members(bus, unit)
+        names = [member.name for member in members[1:] if member.is_active]
+        if remains := names or await _list_survivors(bus, members):
+            reason = reason or f"{unit} is {state}"
+            return GENERIC, f"{reason}, with {', '.join(remains)} still running"
+        return NOT_RUNNING, reason
+
+    async def _describe_stopped(self, bus: Bus, path: str, unit: str, state: str) -> str:
+        """Return why *unit* is not running, or "" if nothing is wrong with it."""
         load_state = str(await bus.property(path, UNIT, "LoadState"))
         if unit.startswith(UNIT_PREFIX):
             if load_state == "not-found":  # it has not been started here
-                return NOT_RUNNING, ""
+                return ""
             result = (await self._describe_result(bus, path)).strip(" ()")
-            return (
-                NOT_RUNNING,
-                result or f"exit status 0, or stopped outside the cluster; {_JOB_HINT}",
-            )
+            return result or f"exit status 0, or stopped outside the cluster; {_JOB_HINT}"
 
         if load_state in _UNUSABLE:
-            return NOT_RUNNING, f"{unit} is {state}, and its unit file is {load_state}"
+            return f"{unit} is {state}, and its unit file is {load_state}"
         detail = await self._describe_result(bus, path) if state == "failed" else ""
-        if not detail:
-            return NOT_RUNNING, ""
-        return NOT_RUNNING, f"{unit} is {state}{detail}"
+        return f"{unit} is {state}{detail}" if detail else ""
 
     async def _load_unit(self, bus: Bus, unit: str) -> str:
         """Return the object path of *unit*, whether its unit file exists or not."""
@@ -565,16 +597,19 @@ class Units:
 
     def guard(self, wanted: GuardUnits) -> None:
         """Install the *wanted* start guards, and remove all others."""
+        previous = self._wanted_guards
+        self._wanted_guards = wanted
         if self._guards is None:
             return
 
+        self._guards.prune_members(guarded=wanted.units, resource_units=wanted.resource_units)
+
         # At once, because an administrator's next command may start the unit.
-        for unit in wanted.lifted | (self._wanted_guards.units - wanted.units):
+        for unit in wanted.lifted | (previous.units - wanted.units):
             self._guards.permit(unit)
         for unit, record in wanted.start_records:
             self._guards.permit_while(unit, record)
 
-        self._wanted_guards = wanted
         self._begin_task(self._install_guards(self._guards))
 
     def _update_permit(self, number: int, unit_task: UnitTask) -> None:
@@ -597,15 +632,43 @@ class Units:
             with contextlib.suppress(DbusError, Disconnected):  # the next order tries again
                 # The permits come first. A running unit without one would not survive a restart.
                 for unit in sorted(wanted.units):
-                    if (bus := await self._ensure_connected()) is None:
-                        return
-                    await self._follow_state(guards, bus, unit)
+                    await self._follow_state(guards, await self._require_bus(), unit)
 
-                has_changed = await in_a_thread(partial(guards.write, wanted.units))
+                members = await self._link_members(guards, wanted)
+                has_changed = await in_a_thread(partial(guards.write, wanted.units | members))
                 self._has_unloaded_guards |= has_changed
                 if self._has_unloaded_guards and (bus := await self._ensure_connected()):
                     await self._reload_manager(bus)
                     self._has_unloaded_guards = False
+
+    async def _link_members(self, guards: GuardFiles, wanted: GuardUnits) -> frozenset[str]:
+        """Let the members of the guarded services share their permits; return those to guard."""
+        guarded = set[str]()
+        for unit in sorted(wanted.managed_units & wanted.units):
+            members = await self._find_guardable_members(await self._require_bus(), unit)
+            guards.set_members(unit, members)
+            guarded |= members
+
+        # A service without a guard, such as a clone, must be able to start its members anywhere.
+        if guarded:
+            for unit in sorted(wanted.managed_units - wanted.units):
+                guarded -= await self._find_guardable_members(await self._require_bus(), unit)
+        return frozenset(guarded)
+
+    async def _require_bus(self) -> Bus:
+        if (bus := await self._ensure_connected()) is None:
+            raise Disconnected("the service manager is not responding")
+        return bus
+
+    async def _find_guardable_members(self, bus: Bus, unit: str) -> frozenset[str]:
+        """Return the members of the service of *unit* that have a unit file, except *unit*."""
+        try:
+            members = await find_members(bus, unit, self.is_resource)
+        except DbusError as error:
+            if not error.name.endswith(_NO_UNIT_ERRORS):
+                raise
+            return frozenset()
+        return frozenset(member.name for member in members[1:] if not member.is_transient)
 
     async def _follow_state(self, guards: GuardFiles, bus: Bus, unit: str) -> None:
         """Permit *unit* if it is running, and revoke a permit that is left from maintenance."""
@@ -700,6 +763,33 @@ class Units:
             failure = error
         if not done.done():
             done.set_result(failure)
+
+
+async def _kill_member(bus: Bus, member: MemberUnit) -> None:
+    if member.state == "inactive":
+        return
+
+    # Spare `ExecStop=`. It may be all that ends a container or a kernel thread, and the unit would
+    # count as stopped without it.
+    whom = "all" if member.sub_state in _AWAITING_EXIT else "main"
+    with contextlib.suppress(DbusError):  # it has no such process
+        arguments = (member.name, whom, int(signal.SIGKILL))
+        await bus.call(MANAGER_PATH, MANAGER, "KillUnit", "ssi", *arguments)
+
+
+async def _list_survivors(bus: Bus, members: tuple[MemberUnit, ...]) -> list[str]:
+    """Describe each process that systemd could not kill when one of the stopped *members* failed.
+
+    Such processes are blocked in the kernel, for example on a hung disk, and may still write to it.
+    """
+    survivors = []
+    for cgroup in await find_cgroups(bus, members):
+        if not cgroup.is_emptied_by_stop:  # the unit leaves its processes running on purpose
+            continue
+        with contextlib.suppress(DbusError):  # the unit has just been unloaded
+            (rows,) = await bus.call(MANAGER_PATH, MANAGER, "GetUnitProcesses", "s", cgroup.unit)
+            survivors += [f"process {pid}" for _, pid, _ in rows]
+    return survivors
 
 
 async def _wait_for_job(bus: Bus, result: asyncio.Future[str]) -> bool:

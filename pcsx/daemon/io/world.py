@@ -263,7 +263,7 @@ class World:
             self._children.spawn,
             clock_ms=boottime_ms,
             guards=GuardFiles(lambda text: log("world", text, Priority.WARNING))
-            if isinstance(node, Brain) and node.life_cycle.is_system_daemon
+            if _is_system_daemon(node)
             else None,
         )
         self._discovery = MdnsDiscovery(self._settings.port, self._settings.address, self.feed)
@@ -915,3 +915,10 @@ def notify(text: str, *, ready: bool = False, stopping: bool = False) -> None:
         address = "\0" + address[1:]
     with contextlib.suppress(OSError), socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as sock:
         sock.sendto(message.encode(), address)
+
+
+def _is_system_daemon(node: Brain | RemoteNode) -> bool:
+    """Return whether *node* is the machine's system daemon, and not one of a demo."""
+    if isinstance(node, Brain):
+        return node.life_cycle.is_system_daemon
+    return not node.local.executor.host.var_run

@@ -24,6 +24,7 @@ from dataclasses import replace
 from typing import Final, NotRequired, Required, TypedDict
 
 from pcsx.common.lean import dataclass
+from pcsx.daemon.executor.outside_starts import NO_GUARDS, GuardChoice
 from pcsx.daemon.executor.own_stops import StopDeadline
 from pcsx.daemon.state import messages
 from pcsx.daemon.state.messages import ViewMessage
@@ -171,6 +172,10 @@ class RemoteRules:
     """The resources that the daemon leaves running when it exits."""
     in_maintenance: tuple[str, ...] = ()
     """The remote nodes whose daemon leaves all resources running when it exits."""
+    guards: GuardChoice = NO_GUARDS
+    """The start guards of the remote node that receives these rules."""
+    foreign_copies: tuple[str, ...] = ()
+    """The stacks and guests that are running on other nodes. A second copy here is killed."""
 
     def to_json(self) -> dict[str, object]:
         """Return the rules as plain JSON."""
@@ -185,6 +190,8 @@ class RemoteRules:
             "before": [list(pair) for pair in self.before],
             "inside": [list(pair) for pair in self.inside],
             "access_lists": self.access_lists,
+            "guards": list(self.guards),
+            "foreign_copies": list(self.foreign_copies),
         }
 
     @classmethod
@@ -201,4 +208,7 @@ class RemoteRules:
             access_lists=plain.get("access_lists") is not False,
             left_alone=decode(tuple[str, ...], plain.get("left_alone", ())),
             in_maintenance=decode(tuple[str, ...], plain.get("in_maintenance", ())),
+            # A member with release 0.8.0 sends neither.
+            guards=decode(GuardChoice, plain.get("guards", NO_GUARDS)),
+            foreign_copies=decode(tuple[str, ...], plain.get("foreign_copies", ())),
         )

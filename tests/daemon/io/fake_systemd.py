@@ -1,6 +1,7 @@
 """A service manager that speaks enough D-Bus for units to be started, stopped and watched."""
 
 import asyncio
+import fnmatch
 import struct
 from pathlib import Path
 from typing import Any
@@ -16,6 +17,15 @@ from pcsx.daemon.io.dbus import (
 )
 
 ROOT = "/org/freedesktop/systemd1"
+INVERSES = {
+    "PartOf": "ConsistsOf",
+    "BindsTo": "BoundBy",
+    "Wants": "WantedBy",
+    "Upholds": "UpheldBy",
+    "Requires": "RequiredBy",
+    "Triggers": "TriggeredBy",
+    "PropagatesStopTo": "StopPropagatedFrom",
+}
 
 
 def encoded(kind: int, reply_to: int, fields: dict[int, tuple[str, str]], *body: Any) -> bytes:
@@ -26,14 +36,14 @@ def encoded(kind: int, reply_to: int, fields: dict[int, tuple[str, str]], *body:
         if each == "v":
             data.put("g", value[0])
             data.put(value[0], value[1])
-        elif each == "a(sus)":
+        elif each.startswith("a("):
             data.put("u", 0)
             at = len(data.data) - 4
             data.pad(8)
             begin = len(data.data)
             for process in value:
                 data.pad(8)
-                for code, item in zip("sus", process, strict=True):
+                for code, item in zip(each[2:-1], process, strict=True):
                     data.put(code, item)
             struct.pack_into("<I", data.data, at, len(data.data) - begin)
         elif each == "a{sv}":
@@ -45,7 +55,12 @@ def encoded(kind: int, reply_to: int, fields: dict[int, tuple[str, str]], *body:
                 data.pad(8)
                 data.put("s", key)
                 data.put("g", code)
-                data.put(code, item)
+                if code == "(uo)":
+                    data.pad(8)
+                    data.put("u", item[0])
+                    data.put("o", item[1])
+                else:
+                    data.put(code, item)
             struct.pack_into("<I", data.data, at, len(data.data) - begin)
         else:
             data.put(each, value)
@@ -89,6 +104,12 @@ class FakeManager:
         """The state that a unit comes to when it is stopped, where it is not inactive."""
         self.processes: dict[str, list[tuple[str, int, str]]] = {}
         self.sub_state = "start"
+        self.dependencies: list[tuple[str, str, str]] = []
+        """Rows such as ("a.service", "PartOf", "b.service"). No job follows them."""
+        self.flags: set[tuple[str, str]] = set()
+        """Each unit with a boolean property that is true."""
+        self.queued: set[str] = set()
+        """The units that have a start job waiting."""
         self._writers: list[asyncio.StreamWriter] = []
         self._jobs = 0
         self.refusals = 0
@@ -143,6 +164,24 @@ class FakeManager:
     def _read_drop_ins(self, unit: str) -> None:
         self._drop_ins[unit] = [str(path) for path in self._directory.glob(f"{unit}.d/*")]
 
+    def _list_properties(self, unit: str) -> dict[str, tuple[str, Any]]:
+        lists: dict[str, list[str]] = {"Names": [unit]}
+        for first, kind, second in self.dependencies:
+            if first == unit:
+                lists.setdefault(kind, []).append(second)
+            if second == unit:
+                lists.setdefault(INVERSES[kind], []).append(first)
+
+        return {
+            "Id": ("s", unit),
+            "ActiveState": ("s", self.units.get(unit, "inactive")),
+            "SubState": ("s", self.sub_state),
+            "Job": ("(uo)", (int(unit in self.queued), "/")),
+            "Transient": ("b", (unit, "Transient") in self.flags),
+            "StopWhenUnneeded": ("b", (unit, "StopWhenUnneeded") in self.flags),
+            **{kind: ("as", units) for kind, units in lists.items()},
+        }
+
     def _tell(self, data: bytes) -> None:
         for writer in self._writers:
             writer.write(data)
@@ -154,7 +193,7 @@ class FakeManager:
             fields = {8: ("g", signature)} if signature else {}
             writer.write(encoded(RETURN, serial, fields, *values))
 
-        if member not in ("Ping", "Get", "LoadUnit"):
+        if member not in ("Ping", "Get", "GetAll", "LoadUnit"):
             self.calls.append((member, *map(str, body)))
         if member in self.unanswered:
             self.unanswered.remove(member)
@@ -172,12 +211,19 @@ class FakeManager:
                     "DropInPaths": self._drop_ins.get(unit or "", []),
                     "KillMode": "control-group",
                     "SubState": self.sub_state,
-                    "Unit": (unit or "").replace(".timer", ".service"),
+                    "ControlGroup": f"/system.slice/{unit}",
+                    "Accept": (unit, "Accept") in self.flags,
                     "ActiveState": self.units.get(unit or "", "inactive"),
                     "ExecMainStatus": 3 if unit in self.fails else 0,
                     "Result": "exit-code" if unit in self.fails else "success",
                 }[body[1]]
-                reply("v", ({int: "i", str: "s", list: "as"}[type(value)], value))
+                reply("v", ({int: "i", str: "s", list: "as", bool: "b"}[type(value)], value))
+            case "GetAll":
+                unit = path.rpartition("/")[2].replace("_2e", ".")
+                reply("a{sv}", self._list_properties(unit))
+            case "ListUnitsByPatterns":
+                names = fnmatch.filter(self.units, body[1][0])
+                reply("a(ssss)", [(name, "", "loaded", self.units[name]) for name in names])
             case "StartUnit" | "StopUnit" | "ReloadUnit":
                 unit = body[0]
                 if member == "StartUnit" and unit in self.loads:
@@ -188,6 +234,7 @@ class FakeManager:
                     reply("o", f"{ROOT}/job/0")
                     return
                 self._jobs += 1
+                self.queued.discard(unit)
                 merged = unit in self.hangs
                 job = f"{ROOT}/job/{0 if merged else self._jobs}"
                 good = unit not in self.fails

@@ -1,97 +1,19 @@
 """Controlling systemd units: the requests, their results, and notifications of state changes."""
 
 import asyncio
-from collections.abc import Awaitable, Callable
 from pathlib import Path
 
 import pytest
 
 from pcsx.agents.command_unit import APP_AGENT
 from pcsx.agents.invoke import Call, Host, invocation_of
-from pcsx.agents.types import Exit, Invocation, UnitTask
-from pcsx.common.start_guards import find_guards
+from pcsx.agents.types import Invocation, UnitTask
 from pcsx.daemon.effects import GuardUnits
 from pcsx.daemon.events import UnitChanged
-from pcsx.daemon.io.children import boottime_ms
 from pcsx.daemon.io.guard_files import GuardFiles
-from pcsx.daemon.io.units import Units
 from pcsx.daemon.remote.inside import call_inside
 from tests.daemon.io.fake_systemd import FakeManager
-from tests.waiting import TimedOut
-
-
-class Rig:
-    """`Units` beside a manager with units that are asked for by short calls."""
-
-    def __init__(self, path: Path, owner: asyncio.TaskGroup, **units: str) -> None:
-        states = {f"{name}.service": state for name, state in units.items()}
-        self.manager = FakeManager(states, path / "system")
-        self.exits: asyncio.Queue[Exit] = asyncio.Queue()
-        self.news: asyncio.Queue[UnitChanged] = asyncio.Queue()
-        self.children: list[Invocation] = []
-        self.place = path
-        self.warnings: list[str] = []
-        (path / "etc").mkdir()
-        self.units = Units(
-            owner.create_task,
-            lambda _, exit: self.exits.put_nowait(exit),
-            self.news.put_nowait,
-            lambda _, invocation: self.children.append(invocation),
-            clock_ms=boottime_ms,
-            sockets=((str(path / "private"), True),),
-            drop_ins=str(path / "system"),
-            guards=GuardFiles(self.warnings.append, str(path / "etc"), str(path / "permits")),
-        )
-        self._number = 0
-
-    def begin(self, unit: str, task: str, timeout_ms: int = 20_000, script: str = "") -> int:
-        self._number += 1
-        asked = UnitTask(f"{unit}.service", task, script)
-        self.units.spawn(self._number, Invocation(("helper",), (), b"", timeout_ms, asked))
-        return self._number
-
-    async def do(self, unit: str, task: str, timeout_ms: int = 20_000) -> Exit:
-        self.begin(unit, task, timeout_ms)
-        return await self.exits.get()
-
-    def guard(self, *names: str, lifted: tuple[str, ...] = ()) -> None:
-        units = frozenset(f"{name}.service" for name in names)
-        self.units.guard(GuardUnits(units, frozenset(f"{name}.service" for name in lifted)))
-
-    @property
-    def guarded(self) -> set[str]:
-        return {unit.removesuffix(".service") for unit in find_guards(self.place / "etc")}
-
-    @property
-    def permitted(self) -> set[str]:
-        return {path.stem for path in self.place.glob("permits/*") if path.exists()}
-
-    @property
-    def drop_in(self) -> Path:
-        return self.place / "system" / "web.service.d" / "zz-pcsx.conf"
-
-
-async def until(true: Callable[[], bool]) -> None:
-    for _ in range(1000):
-        if true():
-            return
-        await asyncio.sleep(0.01)
-    raise TimedOut("it never came to that")
-
-
-def with_rig(path: Path, body: Callable[[Rig], Awaitable[None]], **units: str) -> None:
-    async def run() -> None:
-        async with asyncio.timeout(30), asyncio.TaskGroup() as owner:
-            rig = Rig(path, owner, **units)
-            server = await rig.manager.serve(str(path / "private"))
-            try:
-                await body(rig)
-            finally:
-                rig.units.close()
-                rig.manager.hang_up()
-                server.close()
-
-    asyncio.run(run())
+from tests.daemon.io.units_support import Rig, until, with_rig
 
 
 def test_a_start_is_done_when_its_job_is_and_takes_the_unit_into_our_hands(tmp_path: Path):
@@ -282,6 +204,7 @@ def test_operation_that_is_killed_before_it_has_begun_is_reported(tmp_path: Path
 def test_stop_of_a_timer_ends_its_job(tmp_path: Path):
     async def body(rig: Rig) -> None:
         rig.manager.units["web.timer"] = "active"
+        rig.manager.dependencies.append(("web.timer", "Triggers", "web.service"))
         task = UnitTask("web.timer", "stop")
         rig.units.spawn(1, Invocation(("helper",), (), b"", 2000, task))
         await rig.exits.get()

@@ -99,7 +99,9 @@ def test_booting_node_keeps_its_guards_while_it_replays_an_old_maintenance(monke
     site.cluster.power_on(3)
     site.cluster.until(lambda: site.orders["n3"], 120_000)
     site.settle()
-    assert set(site.orders["n3"]) == {GuardUnits(frozenset({"bill.service"}), lifted=frozenset())}
+    assert all(
+        (order.units, order.lifted) == ({"bill.service"}, set()) for order in site.orders["n3"]
+    )
 
 
 def primitive(id: str, agent: str, **params: str):

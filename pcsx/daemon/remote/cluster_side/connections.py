@@ -29,6 +29,12 @@ from pcsx.cib.resources.stop_time import stop_rules_of
 from pcsx.cib.security.access import is_enabled
 from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import Effect, RemoteRequest
+from pcsx.daemon.executor.outside_starts import (
+    NO_GUARDS,
+    GuardChoice,
+    choose_guards,
+    list_foreign_copies,
+)
 from pcsx.daemon.ports.dialogue import Credentials, Dialogue, StreamEvent
 from pcsx.daemon.remote.client_limits import limit_reply_size
 from pcsx.daemon.remote.cluster_side.dialing import Dialer
@@ -123,6 +129,9 @@ class _Connection:
     """The member that relayed the last stream; empty if that was direct."""
     unconfirmed: UnconfirmedOrders = field(default_factory=UnconfirmedOrders)
     rules: RemoteRules | None = None
+    guards: GuardChoice = NO_GUARDS
+    guards_input: object = None
+    """What *guards* were chosen from. Choosing them for each ping would be too slow."""
     has_exited: bool = False
     """Whether the daemon was allowed to exit in maintenance, and has left its resources running."""
     redial_ms: int = 0
@@ -483,7 +492,9 @@ class Connections:
             connection, now.ms + min(PING_MS, self._cluster_state.config.timers.down_ms // 4)
         )
         connection.unconfirmed.pinged()
-        return list(connection.dialogue.ask({"ask": "ping", **self._pending_updates(connection)}))
+        return list(
+            connection.dialogue.ask({"ask": "ping", **self._pending_updates(connection, now)})
+        )
 
     def _send_lease(self, connection: _Connection, stamp: int, now: Now) -> list[ConnectionEffect]:
         """Send the remaining time of the leader's lease, counted from the remote node's *stamp*."""
@@ -501,13 +512,13 @@ class Connections:
             lease["deadlines"] = deadlines
         return list(connection.dialogue.ask(lease))
 
-    def _pending_updates(self, connection: _Connection) -> dict[str, object]:
+    def _pending_updates(self, connection: _Connection, now: Now) -> dict[str, object]:
         """Return the rules and the ring configuration, if the remote node has older ones."""
         updates: dict[str, object] = {}
         if connection.inside is not None:
             return updates
 
-        if (rules := self._current_rules) != connection.rules:
+        if (rules := self._choose_rules(connection, now)) != connection.rules:
             updates["rules"] = rules.to_json()
             connection.rules = rules
 
@@ -516,6 +527,21 @@ class Connections:
             connection.index = index
             updates |= fields
         return updates
+
+    def _choose_rules(self, connection: _Connection, now: Now) -> RemoteRules:
+        """Return the rules of all remote nodes, with those that are only for this one."""
+        state = self._cluster_state
+        id = connection.remote.id
+        node = state.node_table.nodes.get(id)
+        attributes = dict(node.attributes) if node is not None else {}
+
+        guards_input = (state.ledger.replica.cib.version, state.beside_pacemaker, attributes)
+        if connection.guards_input != guards_input:
+            connection.guards_input = guards_input
+            connection.guards = choose_guards(state, id, attributes, now)
+
+        copies = list_foreign_copies(state, id, attributes)
+        return replace(self._current_rules, guards=connection.guards, foreign_copies=copies)
 
     @property
     def _current_rules(self) -> RemoteRules:
@@ -583,7 +609,7 @@ class Connections:
         connection.dialogue = dialogue
         connection.relay = relay
         connection.opened_ms = now.ms
-        return [*effects, *dialogue.ask(self._build_attend_request(connection))]
+        return [*effects, *dialogue.ask(self._build_attend_request(connection, now))]
 
     def _reconnect(self, connection: _Connection, fault: str, now: Now) -> list[ConnectionEffect]:
         connection.dialer.begin(
@@ -592,7 +618,7 @@ class Connections:
         self._schedule_check(connection, connection.due_ms)
         return self._close(connection)
 
-    def _build_attend_request(self, connection: _Connection) -> dict[str, object]:
+    def _build_attend_request(self, connection: _Connection, now: Now) -> dict[str, object]:
         connection.rules = None
         connection.index = -1
 
@@ -604,7 +630,7 @@ class Connections:
             "over": last_ended_boot,
             "boot": connection.boot.counter,
             "repeated": repeated,
-            **self._pending_updates(connection),
+            **self._pending_updates(connection, now),
             **self._container_fields(connection),
         }
 
@@ -700,7 +726,7 @@ class Connections:
         unsent = connection.unconfirmed.unsent
         connection.unconfirmed.unsent = []
         if unsent:
-            effects += self._send(connection, unsent)
+            effects += self._send(connection, unsent, now)
 
         if connection.child:
             child = connection.child
@@ -715,7 +741,7 @@ class Connections:
 
     # --- messages to remote nodes ---
 
-    def order(self, name: str, orders: list[ActionOrder]) -> list[ConnectionEffect]:
+    def order(self, name: str, orders: list[ActionOrder], now: Now) -> list[ConnectionEffect]:
         """Send *orders* to the remote node *name*, or decline them if it is not connected here."""
         connection = self._connections.get(name)
         if connection is None or connection.child:
@@ -727,9 +753,11 @@ class Connections:
         if not connection.is_attached:
             connection.unconfirmed.unsent += orders
             return []
-        return self._send(connection, orders)
+        return self._send(connection, orders, now)
 
-    def _send(self, connection: _Connection, orders: list[ActionOrder]) -> list[ConnectionEffect]:
+    def _send(
+        self, connection: _Connection, orders: list[ActionOrder], now: Now
+    ) -> list[ConnectionEffect]:
         view = self._cluster_state.view
         if view is None or connection.dialogue is None:
             return []
@@ -738,7 +766,7 @@ class Connections:
         outgoing = {
             "ask": "orders",
             "orders": encode_message(message),
-            **self._pending_updates(connection),
+            **self._pending_updates(connection, now),
         }
         return list(connection.dialogue.ask(outgoing))
 

@@ -192,7 +192,7 @@ class MemberRemotes(MemberPart):
     def order(self, name: str, orders: list[ActionOrder], now: Now) -> list[Effect]:
         """Forward *orders* to the remote node or container *name*."""
         if self.connections.has(name):
-            return self._apply_effects(self.connections.order(name, orders), now)
+            return self._apply_effects(self.connections.order(name, orders, now), now)
         return self._apply_effects(self.containers.order(name, orders, now), now)
 
     def abort_start(self, node: int, order: OrderId, now: Now) -> list[Effect]:

@@ -44,6 +44,7 @@ from pcsx.daemon.effects import (
 from pcsx.daemon.executor.agent_metadata import MetadataReader
 from pcsx.daemon.executor.executor import Executor
 from pcsx.daemon.executor.local_node import LocalEffect, LocalNode, MulticastStatus
+from pcsx.daemon.executor.outside_starts import REPAIR_INTERVAL_MS, GuardChoice
 from pcsx.daemon.executor.own_stops import OwnStops, StopDeadline
 from pcsx.daemon.executor.port import (
     AbortStart,
@@ -54,6 +55,7 @@ from pcsx.daemon.executor.port import (
     Resume,
     StopAll,
 )
+from pcsx.daemon.executor.reprobes import is_unverified
 from pcsx.daemon.executor.throttle import THRESHOLD, jobs_at_once
 from pcsx.daemon.executor.unprobed import left_running
 from pcsx.daemon.owners import Owners
@@ -166,6 +168,7 @@ class RemoteNode:
                 children=self._owners.numbers(self._run),
                 sees_lease=self._sees_lease,
                 metadata=metadata,
+                is_extra_copy=self._is_extra_copy,
             ),
             lambda: self.rules.start_failure_is_fatal,
         )
@@ -184,6 +187,10 @@ class RemoteNode:
         )
 
         self._own_stops = OwnStops(self.local, lambda: self.rules)
+        self._guards: GuardChoice | None = None
+        """The start guards. Until a member sends them, those of an earlier boot stay in force."""
+        self._repair_guards_ms: int | None = None
+
         self.claim: Claim = (0, 0, 0)
         self._active_stream = 0
         """The stream of the cluster node that gives orders; 0: none."""
@@ -220,6 +227,7 @@ class RemoteNode:
         )
         due_ms = earlier(due_ms, self.inside.containers.deadline_ms)
         due_ms = earlier(due_ms, self._own_stops.deadline_ms)
+        due_ms = earlier(due_ms, self._repair_guards_ms)
         return earlier(earlier(due_ms, self._self_stop_ms), self._quit_ms)
 
     @property
@@ -307,6 +315,9 @@ class RemoteNode:
 
         if self._own_stops.deadline_ms is not None and self._own_stops.deadline_ms <= now.ms:
             effects += self._apply_local_effects(self._own_stops.tick(now), now)
+
+        if self._repair_guards_ms is not None and self._repair_guards_ms <= now.ms:
+            effects.append(self._install_guards(self.rules.guards, now))
 
         if self._quit_ms is not None and self._quit_ms <= now.ms:
             self._quit_ms = None
@@ -526,11 +537,26 @@ class RemoteNode:
         self.local.executor.traced = frozenset(self.rules.traced)
         effects: list[Effect] = [*self.metadata_reader.set_wanted(self.rules.agents, now)]
 
+        # While this node is leaving, that would bring back the guards that it has removed.
+        if self.rules.guards != self._guards and self._after_stop is None:
+            effects.append(self._install_guards(self.rules.guards, now))
+
         credentials = replace(self.credentials, fencing=self.rules.fencing, left_running=False)
         if credentials != self.credentials and self._after_stop is None:
             self.credentials = credentials
             effects.append(StoreRemote(0, self.credentials.to_bytes()))
         return effects
+
+    def _install_guards(self, guards: GuardChoice, now: Now) -> Effect:
+        self._guards = guards
+        self._repair_guards_ms = now.ms + REPAIR_INTERVAL_MS if guards.units else None
+        return guards.to_effect(self.local.executor.host)
+
+    def _is_extra_copy(self, resource: str) -> bool:
+        # An administrator may have moved it here, and the other node's history is then outdated.
+        if is_unverified(self.local.attributes, self.credentials.name, resource):
+            return False
+        return resource in self.rules.foreign_copies
 
     def _update_lease(self, received: ToRemote, now: Now) -> list[Effect]:
         """Store the end of the leader's lease, counted from a timestamp of this node."""
@@ -688,7 +714,14 @@ class RemoteNode:
                 StoreRemote(_DELETE_CREDENTIALS_TICKET, b""),
             ]
 
-        return self._stop_all("this node is leaving the cluster", then, now)
+        return self._leave("this node is leaving the cluster", then, now)
+
+    def _leave(
+        self, why: str, then: Callable[[tuple[str, ...]], list[Effect]], now: Now
+    ) -> list[Effect]:
+        """Stop all resources, and give their units back to the administrator."""
+        guards = self.rules.guards._replace(units=(), lifted=(), indirect=())
+        return [self._install_guards(guards, now), *self._stop_all(why, then, now)]
 
     # --- local clients ---
 
@@ -776,4 +809,4 @@ class RemoteNode:
                 StoreRemote(_DELETE_CREDENTIALS_TICKET, b""),
             ]
 
-        return self._stop_all("this node is leaving its cluster", then, now)
+        return self._leave("this node is leaving its cluster", then, now)
