@@ -20,11 +20,14 @@ _SYSCALL_NUMBERS: Final = {"x86_64": 321, "aarch64": 280}
 _ATTRIBUTES_BYTES: Final = 144
 _LIBC: Final = ctypes.CDLL(None, use_errno=True)
 
+_MAP_TYPE_HASH: Final = 1
 _MAP_TYPE_ARRAY: Final = 2
+_F_NO_PREALLOC: Final = 1
 _F_MMAPABLE: Final = 1 << 10
 _F_ALLOW_MULTI: Final = 2
 _CGROUP_INET_EGRESS: Final = 1
 _CGROUP_PROGRAMS_MAX: Final = 64
+_PSEUDO_MAP_FD: Final = 1
 _PSEUDO_MAP_VALUE: Final = 2
 _MOUNT_FLAGS: Final = 2 | 4 | 8
 """MS_NOSUID, MS_NODEV and MS_NOEXEC."""
@@ -37,6 +40,10 @@ class BpfCommand(IntEnum):
     """The first argument of bpf(2)."""
 
     MAP_CREATE = 0
+    MAP_LOOKUP_ELEM = 1
+    MAP_UPDATE_ELEM = 2
+    MAP_DELETE_ELEM = 3
+    MAP_GET_NEXT_KEY = 4
     PROG_LOAD = 5
     OBJ_PIN = 6
     OBJ_GET = 7
@@ -55,13 +62,25 @@ class ProgramType(IntEnum):
 
 
 class Opcode(IntEnum):
-    """The first byte of an instruction. All of these work on 64 bits."""
+    """The first byte of an instruction. It works on 64 bits, unless its name has another size."""
 
     LOAD_CONSTANT = 0x18
     LOAD = 0x79
     """target = *(source + offset)"""
+    LOAD_8 = 0x71
+    LOAD_32 = 0x61
+    STORE_VALUE_32 = 0x62
+    """*(target + offset) = value"""
     SET = 0xB7
     """target = value"""
+    COPY = 0xBF
+    """target = source"""
+    ADD_VALUE = 0x07
+    SHIFT_RIGHT_BY_VALUE = 0x77
+    SKIP = 0x05
+    SKIP_IF_EQUALS = 0x1D
+    SKIP_IF_DIFFERS = 0x5D
+    SKIP_IF_DIFFERS_FROM_VALUE = 0x55
     SKIP_IF_NOT_BELOW = 0x3D
     """Skip *offset* instructions if target >= source, without sign."""
     SKIP_IF_EQUALS_VALUE = 0x15
@@ -85,6 +104,14 @@ def encode_load_word(target: int, array: int) -> bytes:
         + encode_instruction(0)
         + encode_instruction(Opcode.LOAD, target=target, source=target)
     )
+
+
+def encode_load_map(target: int, map_: int) -> bytes:
+    """Return the two instructions that put *map_* into register *target*, for a helper function."""
+    first = encode_instruction(
+        Opcode.LOAD_CONSTANT, target=target, source=_PSEUDO_MAP_FD, value=map_
+    )
+    return first + encode_instruction(0)
 
 
 def call_bpf(command: int, attributes: bytes) -> tuple[int, bytes]:
@@ -122,6 +149,51 @@ def create_array(name: str, words: int) -> int:
 def map_words(array: int) -> memoryview:
     """Return the words of *array* in shared memory. Programs see each store whole, and at once."""
     return memoryview(mmap.mmap(array, mmap.PAGESIZE, trackfd=False)).cast("Q")
+
+
+def create_hash(name: str, *, key_bytes: int, value_bytes: int, entries_max: int) -> int:
+    """Return the descriptor of a new, empty hash map."""
+    sizes = (key_bytes, value_bytes, entries_max)
+    attributes = struct.pack("<7I16s", _MAP_TYPE_HASH, *sizes, _F_NO_PREALLOC, 0, 0, name.encode())
+    return call_bpf(BpfCommand.MAP_CREATE, attributes)[0]
+
+
+def read_hash(map_: int, *, key_bytes: int, value_bytes: int) -> dict[bytes, bytes]:
+    """Return the entries of the hash map *map_*."""
+    entries = {}
+    key = None
+    while True:
+        try:
+            key = _call_with_entry(BpfCommand.MAP_GET_NEXT_KEY, map_, key, bytes(key_bytes))
+        except FileNotFoundError:  # that was the last one
+            return entries
+        entries[key] = read_entry(map_, key, value_bytes=value_bytes)
+
+
+def read_entry(map_: int, key: bytes, *, value_bytes: int) -> bytes:
+    """Return the value of *key*, or raise `FileNotFoundError`."""
+    return _call_with_entry(BpfCommand.MAP_LOOKUP_ELEM, map_, key, bytes(value_bytes))
+
+
+def store_entry(map_: int, key: bytes, value: bytes) -> None:
+    """Add or replace an entry, in one step. Both must have the sizes of *map_*."""
+    _call_with_entry(BpfCommand.MAP_UPDATE_ELEM, map_, key, value)
+
+
+def delete_entry(map_: int, key: bytes) -> None:
+    """Delete an entry that exists."""
+    _call_with_entry(BpfCommand.MAP_DELETE_ELEM, map_, key, None)
+
+
+def _call_with_entry(command: int, map_: int, key: bytes | None, value: bytes | None) -> bytes:
+    """Return *value* as the kernel has left it."""
+    key_buffer = ctypes.create_string_buffer(key or b"")
+    value_buffer = ctypes.create_string_buffer(value or b"")
+
+    key_address = 0 if key is None else ctypes.addressof(key_buffer)
+    value_address = 0 if value is None else ctypes.addressof(value_buffer)
+    call_bpf(command, struct.pack("<I4xQQ", map_, key_address, value_address))
+    return value_buffer.raw[:-1]
 
 
 def load_program(type_: ProgramType, name: str, instructions: Iterable[bytes]) -> int:
@@ -198,10 +270,13 @@ def detach_egress(cgroup: int, program: int) -> None:
 
 def list_egress_programs(cgroup: int) -> list[int]:
     """Return the ids of the programs that are attached to *cgroup* itself."""
+    return list_attached(cgroup, _CGROUP_INET_EGRESS)
+
+
+def list_attached(target: int, hook: int) -> list[int]:
+    """Return the ids of the programs on the *hook* of a cgroup or an interface, in their order."""
     ids = (ctypes.c_uint32 * _CGROUP_PROGRAMS_MAX)()
-    attributes = struct.pack(
-        "<4IQI", cgroup, _CGROUP_INET_EGRESS, 0, 0, ctypes.addressof(ids), len(ids)
-    )
+    attributes = struct.pack("<4IQI", target, hook, 0, 0, ctypes.addressof(ids), len(ids))
     _, answer = call_bpf(BpfCommand.PROG_QUERY, attributes)
 
     (count,) = struct.unpack_from("<I", answer, 24)

@@ -13,7 +13,7 @@ from ipaddress import ip_address, ip_network
 from pcsx.services.hetzner.agent.api import HetznerError
 from pcsx.services.hetzner.agent.project import CloudServer, HetznerProject
 from pcsx.services.hetzner.config import ENABLE_COMMAND
-from pcsx.services.virtual_ip.agent import netlink
+from pcsx.system import interfaces
 
 
 def is_in_range(address: str, ip_range: str) -> bool:
@@ -34,13 +34,13 @@ class LocalMachine:
 
     def __init__(self) -> None:
         families = (socket.AF_INET, socket.AF_INET6)
-        assigned = [entry for family in families for entry in netlink.list_addresses(family)]
+        assigned = [entry for family in families for entry in interfaces.list_addresses(family)]
         self._addresses = {str(ip_address(entry.ip)) for entry in assigned}
 
         self._macs = set()
         for index in {entry.index for entry in assigned}:
             with suppress(OSError):  # a container's interface may just have been removed
-                self._macs.add(netlink.Interface(index).mac.hex(":"))
+                self._macs.add(interfaces.Interface(index).mac.hex(":"))
         self._macs.discard("")
 
     def is_server(self, server: CloudServer) -> bool:

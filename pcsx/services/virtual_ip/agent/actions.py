@@ -18,10 +18,10 @@ from pcsx.services.ocf.call import (
     is_probe,
     print_exit_reason,
 )
-from pcsx.services.virtual_ip.agent import netlink
-from pcsx.services.virtual_ip.agent.announcements import announce
-from pcsx.services.virtual_ip.agent.netlink import AssignedAddress, Interface
+from pcsx.system import interfaces
+from pcsx.system.address_announcements import announce
 from pcsx.system.detach import run_detached
+from pcsx.system.interfaces import AssignedAddress, Interface, parse_ip
 from pcsx.system.polling import poll
 lazy from pcsx.services.virtual_ip.agent.entitlement import ask_for_objection
 lazy from pcsx.services.virtual_ip.agent.udp_replies import UdpReplies
@@ -33,20 +33,12 @@ _RESET_ROUNDS = 3
 """Clients may reconnect while the others are still being reset."""
 
 
-def _parse_ip(text: str) -> bytes:
-    """Return the bytes of the address *text*, or none if it is invalid."""
-    try:
-        return socket.inet_pton(socket.AF_INET6 if ":" in text else socket.AF_INET, text)
-    except OSError, ValueError:
-        return b""
-
-
 def _parse_prefix(text: str, bits: int) -> int:
     """Return the length of the prefix or netmask *text*, for an address with that many *bits*."""
     for length in range(1, bits + 1):
         host_bits = bits - length
         netmask = ((1 << bits) - (1 << host_bits)).to_bytes(bits // 8)
-        if text == str(length) or _parse_ip(text) == netmask:
+        if text == str(length) or parse_ip(text) == netmask:
             return length
     raise ActionFailed(f"cidr_netmask={text} is not a valid prefix length", NOT_CONFIGURED)
 
@@ -63,7 +55,7 @@ class VipResource:
     def __init__(self) -> None:
         self._text = get_parameter("ip")
         self._nic = get_parameter("nic")
-        self._ip = _parse_ip(self._text)
+        self._ip = parse_ip(self._text)
         self._udp_port = _parse_port(get_parameter("udp_port"))
 
     def validate(self) -> int:
@@ -79,7 +71,7 @@ class VipResource:
             interface, prefix = self._choose_interface()
             if not interface.is_up:
                 interface.bring_up()
-            netlink.add_address(self._ip, prefix, interface.index)
+            interfaces.add_address(self._ip, prefix, interface.index)
         self._set_udp_replies(is_wanted=True)
         return self.announce()
 
@@ -105,11 +97,11 @@ class VipResource:
             # Once the address is gone, no reset can be sent, and an idle client waits for ever.
             with suppress(OSError):  # the kernel may lack CONFIG_INET_DIAG_DESTROY
                 for _ in range(_RESET_ROUNDS):
-                    if not netlink.reset_connections(self._ip):
+                    if not interfaces.reset_connections(self._ip):
                         break
         for address in self._find_assigned():
             try:
-                _delete_alone(address)
+                address.delete()
             except OSError:
                 if self._find_assigned():
                     raise
@@ -145,7 +137,7 @@ class VipResource:
             return False
 
         interface, prefix = chosen
-        netlink.add_address(self._ip, prefix, interface.index)
+        interfaces.add_address(self._ip, prefix, interface.index)
         print(f"{self._text} had been removed from {interface.name}; restored it", file=sys.stderr)
         self.announce()
         return True
@@ -161,12 +153,12 @@ class VipResource:
 
     def _list_addresses(self) -> list[AssignedAddress]:
         """Return the addresses of the interfaces that could have the virtual IP."""
-        addresses = netlink.list_addresses(netlink.family_of(self._ip)) if self._ip else []
+        addresses = interfaces.list_addresses(interfaces.family_of(self._ip)) if self._ip else []
         if self._nic:
             index = self._find_nic()
             return [address for address in addresses if address.index == index]
         # With direct routing, each server behind a load balancer has the address on its loopback.
-        return [address for address in addresses if address.index != netlink.LOOPBACK_INDEX]
+        return [address for address in addresses if address.index != interfaces.LOOPBACK_INDEX]
 
     def _find_nic(self) -> int | None:
         try:
@@ -228,16 +220,6 @@ class VipResource:
                 self._announce()
 
         run_detached(repeat)
-
-
-def _delete_alone(address: AssignedAddress) -> None:
-    """Delete *address*. By default, the first IPv4 address of a subnet takes the others with it."""
-    if address.is_primary and address.prefix < 32:
-        # It is not switched off again, because another virtual IP may be stopping right now.
-        path = f"/proc/sys/net/ipv4/conf/{Interface(address.index).name}/promote_secondaries"
-        with suppress(OSError), open(path, "w") as setting:  # read-only in some containers
-            setting.write("1")
-    address.delete()
 
 
 def _print_metadata() -> int:

@@ -6,6 +6,7 @@ The messages are those of rtnetlink(7) and sock_diag(7). An IP address is its 4 
 import os
 import socket
 import struct
+from contextlib import suppress
 
 from pcsx.system.netlink import (
     NLM_F_ACK,
@@ -26,6 +27,9 @@ _SOCK_DIAG_BY_FAMILY = 20
 _SOCK_DESTROY = 21
 _IFLA_ADDRESS = 1
 _IFLA_IFNAME = 3
+_IFLA_LINKINFO = 18
+_IFLA_INFO_KIND = 1
+_IFLA_INFO_SLAVE_KIND = 4
 _IFA_ADDRESS = 1
 _IFA_LOCAL = 2
 _IFA_CACHEINFO = 6
@@ -87,13 +91,46 @@ class AssignedAddress:
         return difference >> (8 * len(ip) - self.prefix) == 0
 
     def delete(self) -> None:
-        """Remove the address from its interface."""
+        """Remove the address from its interface, and no other."""
+        # By default, the first IPv4 address of a subnet takes the others with it.
+        if self.is_primary and self.prefix < 32:
+            # It is not switched off again, because another virtual IP may be stopping right now.
+            path = f"/proc/sys/net/ipv4/conf/{Interface(self.index).name}/promote_secondaries"
+            with suppress(OSError), open(path, "w") as setting:  # read-only in some containers
+                setting.write("1")
+
         request(_RTM_DELADDR, self._message)
+
+
+def parse_ip(text: str) -> bytes:
+    """Return the bytes of the address *text*, or none if it is invalid."""
+    try:
+        return socket.inet_pton(socket.AF_INET6 if ":" in text else socket.AF_INET, text)
+    except OSError, ValueError:
+        return b""
 
 
 def family_of(ip: bytes) -> int:
     """Return the address family of *ip*."""
     return socket.AF_INET if len(ip) == 4 else socket.AF_INET6
+
+
+def list_uplinks() -> set[int]:
+    """Return the indexes of the interfaces through which this machine's own packets can leave.
+
+    That excludes the loopback, and the ports that connect containers and guests to a bridge.
+    """
+    uplinks = set()
+    for message in request(_RTM_GETLINK, _IFINFOMSG.pack(0, 0, 0, 0, 0), NLM_F_DUMP):
+        _, _, index, _, _ = _IFINFOMSG.unpack_from(message)
+        attributes = decode_attributes(message[_IFINFOMSG.size :])
+        link = decode_attributes(attributes.get(_IFLA_LINKINFO, b""))
+
+        is_virtual = link.get(_IFLA_INFO_KIND) in (b"veth\0", b"tun\0")
+        is_bridge_port = link.get(_IFLA_INFO_SLAVE_KIND) == b"bridge\0"
+        if index != LOOPBACK_INDEX and not (is_virtual and is_bridge_port):
+            uplinks.add(index)
+    return uplinks
 
 
 def list_addresses(family: int) -> list[AssignedAddress]:

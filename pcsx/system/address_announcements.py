@@ -3,7 +3,7 @@
 import socket
 import struct
 
-from pcsx.services.virtual_ip.agent.netlink import Interface, family_of
+from pcsx.system.interfaces import Interface, family_of
 
 _ETHERNET = 1
 _ETH_P_IP = 0x0800
