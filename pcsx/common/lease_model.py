@@ -4,11 +4,26 @@ The kernel drops the packets of a node's services once the node's lease has ende
 (docs/internals/leases.md).
 """
 
+from collections.abc import Iterable
 from enum import StrEnum
 from typing import Final, NamedTuple
 
 NO_DEADLINE_MS: Final = 1 << 43
 """A deadline that never comes. In nanoseconds, it still fits into 63 bits."""
+
+PAUSE_MS_MAX: Final = 300_000
+"""How long a node without a lease keeps its services frozen, before it stops them."""
+
+
+class LeaseStatus(StrEnum):
+    """What a node announces about its lease. One that cannot have a lease announces nothing."""
+
+    REQUESTED = "requested"
+    HELD = "held"
+    PAUSED = "paused"
+    """It has run out, and all services on the node are frozen."""
+    WITHDRAWN = "withdrawn"
+    """The services run without one, as in maintenance mode."""
 
 
 class StoredDeadline(NamedTuple):
@@ -33,3 +48,28 @@ class LeaseGap(StrEnum):
     """Its processes are outside its unit, as with `docker run`, or it has none."""
     NOT_RESTARTED = "not-restarted"
     """It is running without the filter, and gets one at its next start."""
+
+    @property
+    def explanation(self) -> str:
+        """Return the reason as a clause about a resource."""
+        return _EXPLANATIONS[self]
+
+
+_EXPLANATIONS: Final = {
+    LeaseGap.AGENT: "its agent may have effects that a packet filter cannot stop",
+    LeaseGap.KERNEL: "the node cannot filter packets with BPF and cgroups",
+    LeaseGap.NETWORK_FILE_SYSTEM: "it can write to a network file system",
+    LeaseGap.FOREIGN_PROCESSES: "its processes do not run in its own unit",
+    LeaseGap.NOT_RESTARTED: "it has not been restarted since the node got its lease",
+}
+
+
+def encode_gaps(gaps: Iterable[tuple[str, LeaseGap]]) -> str:
+    """Return the value of a node attribute with *gaps*, such as `shop=foreign-processes`."""
+    return " ".join(f"{id}={gap}" for id, gap in gaps)
+
+
+def decode_gaps(value: str) -> dict[str, LeaseGap]:
+    """Return the gaps in *value*. A reason that only a later release knows counts as `AGENT`."""
+    pairs = (word.partition("=") for word in value.split())
+    return {id: LeaseGap(gap) if gap in LeaseGap else LeaseGap.AGENT for id, _, gap in pairs}

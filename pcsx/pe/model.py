@@ -925,7 +925,7 @@ class WorkingSet:
     quorate: bool = False
     quorum_panic: bool = False
     """The cluster has had quorum, so a loss of quorum may lead to fencing."""
-    fencing_available: bool = False
+    has_fencing_hardware: bool = False
     """There is a fence device, or a watchdog."""
     unfencing_in_use: bool = False
     dc_id: str = ""
@@ -1015,6 +1015,11 @@ class WorkingSet:
     """The index of histories from `read/index.py`."""
     rule_changes_s: list[int] = field(default_factory=list)
     """The times (epoch seconds) at which the result of an evaluated rule changes."""
+
+    @property
+    def fencing_available(self) -> bool:
+        """Return whether a lost node can be fenced, if only for the resources that leases cover."""
+        return self.has_fencing_hardware or self.options.have_leases
 
     def node_of(self, name_or_id: str) -> Node | None:
         """Return the node with this id or else this name, ignoring case."""

@@ -47,6 +47,7 @@ class Why(StrEnum):
     UNREACHABLE = "unreachable"
     TRIED_LAST = "tried-last"
     NO_WATCHDOG = "no-watchdog"
+    NO_LEASE = "no-lease"
     DATA_ELSEWHERE = "data-elsewhere"
     LAST_NODE = "last-node"
     STALE_COPY = "stale-copy"
@@ -142,6 +143,7 @@ _SENTENCES: Final[dict[Why, str]] = {
         "The health checks of {rsc} have failed {0} times on {node}, but no other node can run "
         "the resource."
     ),
+    Why.NO_LEASE: "{rsc} cannot start on {node} without a fence device or watchdog, because {0}.",
     Why.NO_WATCHDOG: "{node} is tried last, because it has no working watchdog to fence it.",
     Why.LAST_NODE: "{rsc} returns to {node}, where it ran before that node was restarted.",
     Why.UNREACHABLE: "{rsc} avoids {node}, because the other nodes could not reach it there.",

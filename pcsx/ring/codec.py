@@ -456,6 +456,8 @@ FRAMES: Final[Codec[frames.ToBrain | frames.ToHeart]] = Codec(
         9: frames.FeatureOffer,
         10: frames.UnknownCaller,
         11: frames.DirectSessions,
+        12: frames.LeaseReport,
+        13: frames.GrantAges,
         33: frames.ConfigureHeart,
         34: frames.Unconfigure,
         35: frames.Transmit,
@@ -465,6 +467,13 @@ FRAMES: Final[Codec[frames.ToBrain | frames.ToHeart]] = Codec(
         42: frames.Guard,
         43: frames.NoPower,
         44: frames.AskDirect,
+        45: frames.GrantLeases,
+        46: frames.AskGrantAges,
+        47: frames.InheritLease,
+        48: frames.ProposeTenure,
+        49: frames.ConfirmTenure,
+        50: frames.EndLease,
+        51: frames.ReleaseLease,
     },
 )
 """Codec of the frames between heart and brain."""

@@ -22,6 +22,9 @@ Range = tuple[int, int]
 FEATURES: Final[Range] = (OLDEST_LEVEL, 9)
 """The levels that this release speaks."""
 
+NODE_LEASES: Final = 9
+"""From this level on, the nodes grant each other leases, and the log records them."""
+
 
 def speaks(features: Range, level: int) -> bool:
     """Return whether *level* is within the range *features*."""

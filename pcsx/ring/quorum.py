@@ -64,7 +64,7 @@ def weights(config: RingConfig) -> Mapping[int, int]:
 
 def has_quorum(config: RingConfig, nodes: Collection[int]) -> bool:
     """Return whether *nodes* have quorum under *config*."""
-    return _is_majority(weights(config), nodes)
+    return is_majority(weights(config), nodes)
 
 
 @dataclass(frozen=True, slots=True)
@@ -112,14 +112,14 @@ class Voters:
 
     def have_quorum(self, nodes: Collection[int]) -> bool:
         """Return whether *nodes* have quorum."""
-        has_old_quorum = _is_majority(self._weights[0], nodes)
+        has_old_quorum = is_majority(self._weights[0], nodes)
         # During a change, a quorum of only one side could decide against a quorum of the other.
-        return has_old_quorum and (self.joint is None or _is_majority(self._weights[1], nodes))
+        return has_old_quorum and (self.joint is None or is_majority(self._weights[1], nodes))
 
     def agreed(self, values: Mapping[int, int]) -> int:
         """Return the highest value that a quorum has reached; missing nodes count as 0."""
         # An entry that only one side of a change has could be lost to a leader of the other side.
-        return min(_quorum_value(weight, values) for weight in self._weights)
+        return min(quorum_value(weight, values) for weight in self._weights)
 
 
 def _find_pair(config: RingConfig) -> tuple[int, ...]:
@@ -133,7 +133,8 @@ def _find_pair(config: RingConfig) -> tuple[int, ...]:
     return tuple(sorted(weight))
 
 
-def _is_majority(weight: Mapping[int, int], nodes: Collection[int]) -> bool:
+def is_majority(weight: Mapping[int, int], nodes: Collection[int]) -> bool:
+    """Return whether *nodes* have more than half of the *weight*."""
     present = absent = 0
     for node, votes in weight.items():
         if node in nodes:
@@ -144,7 +145,7 @@ def _is_majority(weight: Mapping[int, int], nodes: Collection[int]) -> bool:
     return present > absent
 
 
-def _quorum_value(weight: Mapping[int, int], values: Mapping[int, int]) -> int:
+def quorum_value(weight: Mapping[int, int], values: Mapping[int, int]) -> int:
     """Return the highest value that nodes with more than half of the *weight* have reached."""
     total = sum(weight.values())
     sum_so_far = 0

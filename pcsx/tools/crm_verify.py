@@ -50,6 +50,7 @@ def _lacks_device(work: WorkingSet) -> bool:
     primitives = [primitive for top in work.resources for primitive in top.primitives()]
     has_device = any(primitive.is_fence_device for primitive in primitives)
     can_fence = has_device or (work.options.have_watchdog and work.options.watchdog_timeout_ms)
+    can_fence = can_fence or work.options.have_leases
     return bool(primitives) and work.options.fencing_enabled and not can_fence
 
 

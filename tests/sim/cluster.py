@@ -71,6 +71,7 @@ from tests.sim.clock import Clock
 from tests.sim.containers import Containers, is_engine_call
 from tests.sim.faults import Faults
 from tests.sim.judge import SYNCS_AT_REST, Judge
+from tests.sim.leases import Leases
 from tests.sim.machine import Disk, Machine, identity_of
 from tests.sim.network import Network
 from tests.sim.provisioning import Provisioning
@@ -191,7 +192,8 @@ class Cluster(Provisioning):
         self.containers = Containers(self)
         self.scripted_agents = ScriptedAgents()
         self.delays_ms = self.scripted_agents.delays_ms
-        self.agent_models: list[AgentModel] = [self.scripted_agents, self.containers]
+        self.leases = Leases(self)
+        self.agent_models: list[AgentModel] = [self.leases, self.scripted_agents, self.containers]
         self.witness: SimulatedWitness | None = None
 
         self.credentials: dict[int, bytes] = {}
@@ -661,6 +663,13 @@ class Cluster(Provisioning):
                 self._begin_call(AgentCall(machine, child, invocation))
             case out.ForgetStart(file):
                 machine.forget_start(file)
+            case (
+                out.CoverResources()
+                | out.FreezeServices()
+                | out.ThawServices()
+                | out.DiscardServices()
+            ):
+                self.leases.perform(machine, effect)
             case out.LoadAgent():
                 self.switch.load(machine, effect)
             case out.Kill(child):
@@ -799,6 +808,8 @@ class Cluster(Provisioning):
                     | heart_port.DisarmWatchdog()
                 ):
                     self.watchdogs.call(machine, effect)
+                case heart_port.StoreDeadline(deadline):
+                    self.leases.store(machine, deadline)
                 case heart_port.ResetWithoutWatchdog():
                     self.log_line(machine, "sim", "reset: the watchdog has not fired")
                     self.at(0, lambda: self.power_off(machine.id))
@@ -1161,11 +1172,15 @@ class Cluster(Provisioning):
 
     def promoted(self, resource: str = "store") -> list[Machine]:
         """Return the machines on which *resource* is really promoted, whatever the CIB says."""
-        return [m for m in self.machines.values() if m.services.get(resource) == "promoted"]
+        return [m for m in self._serving(resource) if m.services[resource] == "promoted"]
 
     def active(self, resource: str) -> list[str]:
         """Return the machines on which *resource* is really running, whatever the CIB says."""
-        return [m.name for m in self.machines.values() if m.powered and resource in m.services]
+        return [machine.name for machine in self._serving(resource) if machine.powered]
+
+    def _serving(self, resource: str) -> list[Machine]:
+        running = (machine for machine in self.machines.values() if resource in machine.services)
+        return [machine for machine in running if not self.leases.is_silenced(machine, resource)]
 
     def at_rest(self) -> bool:
         """Return whether all running daemons are in one quorate view, and its DC is idle.

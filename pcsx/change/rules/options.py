@@ -14,7 +14,7 @@ from pcsx.errors import Finding, did_you_mean
 WATCHDOG_TIMEOUT: Final = "stonith-watchdog-timeout"
 NO_WATCHDOG_HINT: Final = f"There is no watchdog armed on any node. Run: {ENABLE_COMMAND}"
 _SETS: Final = ("instance_attributes", "meta_attributes", "utilization", "cluster_property_set")
-_SET_BY_CLUSTER: Final = ("cluster-name", "have-watchdog")
+_SET_BY_CLUSTER: Final = ("cluster-name", "have-watchdog", "have-leases")
 """Properties that the cluster writes itself, and that have an effect."""
 _EXPORT_MARKS: Final = frozenset(("cluster-uuid", "dc-version"))
 """Properties that differ if the text was saved on another cluster."""

@@ -48,6 +48,7 @@ CLUSTER_FACTS: Final = frozenset(
         "cluster-infrastructure",
         "dc-version",
         "have-watchdog",
+        "have-leases",
         "last-lrm-refresh",
         "arm-watchdog",  # a backup must not arm the watchdogs of machines that nobody has checked
     )

@@ -58,6 +58,8 @@ class ClusterOptions:
     fencing_attempts_max: int
     fence_reaction: str
     have_watchdog: bool
+    have_leases: bool
+    lease_fencing: bool
     watchdog_search: WatchdogSearch
     watchdog_timeout_ms: int
     """0: fencing does not rely on watchdogs. -1: derive the time from each node's watchdog."""
@@ -151,6 +153,8 @@ def options_from(settings: Mapping[str, Setting]) -> ClusterOptions:
         fencing_attempts_max=number("stonith-max-attempts"),
         fence_reaction=text("fence-reaction"),
         have_watchdog=flag("have-watchdog"),
+        have_leases=flag("have-leases"),
+        lease_fencing=flag("lease-fencing"),
         watchdog_search=WatchdogSearch[text(ARM_WATCHDOG).upper()],
         watchdog_timeout_ms=max(-1, min(TIMER_MS_MAX, number("stonith-watchdog-timeout"))),
         concurrent_fencing=flag("concurrent-fencing"),

@@ -236,6 +236,10 @@ CLUSTER: Final = _table((
         "have-watchdog", Kind.BOOLEAN, "false", "Whether watchdogs can fence nodes",
         internal=True,
     )),
+    _clockless(Option(
+        "have-leases", Kind.BOOLEAN, "false", "Whether the nodes can hold leases",
+        internal=True, own=True,
+    )),
     Option(
         "last-lrm-refresh", Kind.STRING, "", "When the operation history was last refreshed",
         internal=True,
@@ -404,6 +408,11 @@ CLUSTER: Final = _table((
     ), "false true"),
     _without_effect(_number("cluster-ipc-limit", "500", "", 1),
         "client limits are not configurable"),
+    _clockless(Option(
+        "lease-fencing", Kind.BOOLEAN, "true",
+        "Whether the expiry of a lost node's lease allows a takeover. If false, every takeover "
+        "waits for a fence device or a watchdog, and no service is paused", own=True,
+    )),
     _clockless(Option(
         "unfenced-takeover", Kind.CHOICE, "likely",
         "Without fencing, whether to recover a lost node's resources once they have probably "

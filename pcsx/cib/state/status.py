@@ -57,6 +57,11 @@ HOLDS_QUORUM = "#holds-quorum"
 WATCHDOG_ONLY = "#watchdog-only"
 """A transient attribute of a node that has a failure, but can be fenced only once it is lost."""
 
+LEASE = "#lease"
+"""The transient attribute with a node's `LeaseStatus`."""
+LEASE_GAPS = "#lease-gaps"
+"""The transient attribute with the primitives that a node's lease fails to cover, and why."""
+
 NO_WATCHDOG = "#no-watchdog"
 """Only a watchdog could fence the node, and it has none: `true`, or `STILL_ARMING`."""
 STILL_ARMING = "arming"

@@ -5,8 +5,11 @@ seen since startup, was just fenced, or is restarting its daemon. A transition c
 would be wasted, or would fence the node needlessly.
 """
 
+from collections.abc import Callable
 from typing import Final
 
+from pcsx.cib.state.status import LEASE
+from pcsx.common.lease_model import LeaseStatus
 from pcsx.daemon.controller.unfenced_takeover import UnfencedTakeover
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.node_states import NodeStatusTable
@@ -22,7 +25,15 @@ REJOIN_MS: Final = 20_000
 class AwaitedNodes:
     """Computes until when scheduling must wait, and for which node."""
 
-    def __init__(self, cluster_state: ClusterState, waits: UnfencedTakeover) -> None:
+    def __init__(
+        self,
+        cluster_state: ClusterState,
+        waits: UnfencedTakeover,
+        lease_expiry_ms: Callable[[int], int | None],
+    ) -> None:
+        self._lease_expiry_ms = lease_expiry_ms
+        self._requested_since_ms: dict[int, int] = {}
+        """Since when each member has been waiting for the record of its lease."""
         self._cluster_state = cluster_state
         self._takeover_waits = waits
         self._fenced_since_ms: dict[int, int] = {}
@@ -33,6 +44,7 @@ class AwaitedNodes:
     def clear(self) -> None:
         """Clear all state, because this node is no longer the DC."""
         self._fenced_since_ms.clear()
+        self._requested_since_ms.clear()
 
     def scheduling_delay(self, now: Now, *, is_first: bool) -> tuple[int, str]:
         """Return until when scheduling must wait, and why; `(0, "")` if it need not.
@@ -48,6 +60,7 @@ class AwaitedNodes:
                 self._wait_for_silent(node, is_first=is_first),
                 self._wait_for_absent(node),
                 self._wait_for_first_contact(node),
+                self._wait_for_lease(node, now),
             )
             if wait is not None
         ]
@@ -77,6 +90,25 @@ class AwaitedNodes:
             until_ms = peer.since_ms + cluster_state.config.timers.down_ms
             return until_ms, f"waiting until all nodes agree that {node.name} is lost"
         return None
+
+    def _wait_for_lease(self, node: RingNode, now: Now) -> tuple[int, str] | None:
+        """Return the wait for a lease that is about to expire, or to be granted.
+
+        A node whose lease expires need not be fenced, and one without a lease could not be taken
+        over from.
+        """
+        state = self._cluster_state
+        if (expiry_ms := self._lease_expiry_ms(node.id)) is not None:
+            return expiry_ms, f"waiting for the lease of {node.name} to expire"
+
+        status = state.node_table.nodes.get(node.id)
+        lease = status.attributes.get(LEASE) if status is not None and status.present else None
+        if not state.quorum.quorate or lease not in (LeaseStatus.REQUESTED, LeaseStatus.PAUSED):
+            self._requested_since_ms.pop(node.id, None)
+            return None
+
+        since_ms = self._requested_since_ms.setdefault(node.id, now.ms)
+        return since_ms + state.config.timers.down_ms, f"waiting for {node.name} to get its lease"
 
     def _wait_for_first_contact(self, node: RingNode) -> tuple[int, str] | None:
         """Return how long a daemon that has just started listens for *node*.

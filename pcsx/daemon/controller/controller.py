@@ -71,6 +71,7 @@ class Controller:
 
     *executors* returns the nodes that can do a fencing action to a target, the best first.
     *last_contact_ms* returns when a node last had contact with a leader, if that is known.
+    *lease_expiry_ms* returns by when a lost node's lease will have ended its boot, if it will.
     """
 
     def __init__(
@@ -80,6 +81,7 @@ class Controller:
         executors: Callable[[int, str], list[int]],
         takeover: Takeover,
         last_contact_ms: Callable[[int], int | None] = lambda _node: None,
+        lease_expiry_ms: Callable[[int], int | None] = lambda _node: None,
     ) -> None:
         self.cluster_state = cluster_state
         self.decisions = decisions
@@ -103,7 +105,7 @@ class Controller:
         self._reprobes = Reprobes(cluster_state)
         self._removals = PendingRemovals(cluster_state)
         self.faults = SchedulerFaults(cluster_state)
-        self._awaited = AwaitedNodes(cluster_state, self.takeover_waits)
+        self._awaited = AwaitedNodes(cluster_state, self.takeover_waits, lease_expiry_ms)
 
         self.blocked: tuple[tuple[str, str], ...] = ()
         self.notices: tuple[str, ...] = ()

@@ -26,6 +26,7 @@ from pcsx.daemon.ports.controller import CommitFact, MulticastOrder, ReplanNeede
 from pcsx.daemon.state.broken_standbys import StandbyFailed
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.failure_fencings import FencingCause
+from pcsx.daemon.state.lease_records import LEASE_DEVICE
 from pcsx.daemon.state.ledger import FenceClosed, FenceIntent, Fencing
 from pcsx.daemon.state.messages import CEDED, AttributesChanged, FenceOrder, FenceResult
 from pcsx.daemon.state.sbd_readers import SbdReaders
@@ -179,6 +180,8 @@ class FencingActions:
         verdict = "cancelled" if case.verdict == "void" else case.verdict
         reason = f": {case.reason}" if case.reason else ""
         text = f"fencing of {state.name_of(case.target)} {verdict}{reason}"
+        if case.device == LEASE_DEVICE:
+            text = f"the lease of {state.name_of(case.target)} has expired"
         yield Note("controller", text, code=f"fencing:{case.verdict}")
 
         # A case that unfences a node does not complete an action that fences it, and vice versa.

@@ -71,6 +71,8 @@ from pcsx.daemon.executor.port import (
     ExecuteOrder,
     ExecutorEffect,
     ExecutorEvent,
+    Hold,
+    HoldOperations,
     Notified,
     OperationReport,
     OrderRefused,
@@ -158,6 +160,8 @@ class _Operation:
     """Whether it was withdrawn, while it was delayed or as a running recurring operation."""
     killed: bool = False
     """Whether the executor killed it, because all resources here must stop."""
+    was_frozen: bool = False
+    """Whether the services were paused while it ran."""
     is_kill: bool = False
     """Whether it is a stop that kills its resource."""
     has_found_copy: bool = False
@@ -261,6 +265,7 @@ class Executor:
         self._devices: dict[str, ActionOrder] = {}
         """The fence devices that are started here."""
 
+        self._hold = Hold.NONE
         self._stopping: Stopping | None = None
         """Set from `StopAll` until `Resume`. New orders are refused meanwhile."""
         self._overtaken: set[int] = set()
@@ -368,6 +373,9 @@ class Executor:
                 effects = self._abort_start(id)
             case Resume():
                 self._stopping = None
+                effects = []
+            case HoldOperations(hold):
+                self._set_hold(hold)
                 effects = []
             case Tick():
                 effects = []
@@ -554,7 +562,7 @@ class Executor:
     def _update_ready_queues(self, name: str, resource: _Resource) -> None:
         """Put the resource into the queue for its next operation, if that can begin."""
         target_queue = None
-        if resource.running is None and resource.queue:
+        if resource.running is None and resource.queue and not self._is_held(resource.queue[0]):
             is_one_off = resource.queue[0].recurring is None
             target_queue = self._ready_one_off if is_one_off else self._ready_recurring
 
@@ -563,6 +571,19 @@ class Executor:
                 queue.pop(name, None)
         if target_queue is not None:
             target_queue.setdefault(name)
+
+    def _set_hold(self, hold: Hold) -> None:
+        self._hold = hold
+        for name, resource in self._resources.items():
+            self._update_ready_queues(name, resource)
+            if hold is Hold.ALL and resource.running is not None:
+                resource.running.was_frozen = not self._is_duplicable(name)
+
+    def _is_held(self, operation: _Operation) -> bool:
+        order = operation.order
+        if self._hold is Hold.NONE or self._is_duplicable(order.resource):
+            return False
+        return self._hold is Hold.ALL or order.task in STARTS
 
     def _mark_idle(self, name: str, resource: _Resource) -> None:
         """Mark the resource as free for its next operation."""
@@ -812,6 +833,11 @@ class Executor:
             orders = resource.cancels
             resource.cancels = []
             return [self._remember_answer(order, Cancelled(order)) for order in orders]
+        if self._has_failed_in_pause(operation, exit):
+            operation.was_frozen = False
+            resource.queue.appendleft(operation)
+            self._mark_idle(name, resource)
+            return [Note("executor", f"{operation.order.key} failed during a pause; retrying")]
         if (repeated := self._repeat_blocked_stop(operation, exit, now)) is not None:
             text = f"{operation.order.key} failed while its storage was suspended; retrying"
             return [Note("executor", text), self._spawn(operation, repeated)]
@@ -859,6 +885,14 @@ class Executor:
             last_output = last_words(exit) or outcome.reason
             effects.append(Note("executor", f"{order.key}: {last_output}"))
         return effects
+
+    def _has_failed_in_pause(self, operation: _Operation, exit: Exit) -> bool:
+        """Return whether *operation* is a monitor or a stop that deserves another attempt."""
+        order = operation.current_order
+        if not operation.was_frozen or operation.killed or order.task not in ("monitor", "stop"):
+            return False
+        expected = OK if order.task == "stop" else order.target_rc or OK
+        return outcome_of(order.agent[0], order.task, exit).rc != expected
 
     def _conclude_calls(self, operation: _Operation, exit: Exit) -> tuple[ActionOrder, Outcome]:
         """Return the order and outcome to record for *operation*, whose last call has ended."""
@@ -1205,6 +1239,17 @@ class Executor:
     def started(self) -> list[str]:
         """Return the resources that this or an earlier run of the daemon has started or found."""
         return [name for name, how in self._started.items() if how.tracked or name in self._active]
+
+    @property
+    def start_records(self) -> Mapping[str, StartRecord]:
+        """Return how each resource that may be running was started."""
+        return self._started
+
+    @property
+    def starting(self) -> list[str]:
+        """Return the resources whose start or promotion is running."""
+        orders = (operation.order for operation in self._running_one_offs())
+        return [order.resource for order in orders if order.task in STARTS]
 
     def may_be_promoted(self, name: str) -> bool:
         """Return whether the instance *name* was promoted here, and may still be."""

@@ -3,6 +3,8 @@
 An *order* is the DC's request to run one operation on a resource.
 """
 
+from enum import Enum, auto
+
 from pcsx.agents.types import Exit, Outcome
 from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import ForgetStart, Kill, Spawn
@@ -75,6 +77,22 @@ class Resume:
     """Accept orders again."""
 
 
+class Hold(Enum):
+    """Which operations must wait, apart from those of duplicable resources."""
+
+    NONE = auto()
+    STARTS = auto()
+    ALL = auto()
+    """The services are frozen, so a failure of an operation that is running proves nothing."""
+
+
+@dataclass(frozen=True, slots=True)
+class HoldOperations:
+    """Begin only the operations that *hold* allows, from now on."""
+
+    hold: Hold
+
+
 ExecutorEvent = (
     ExecuteOrder
     | DropPendingOrders
@@ -82,6 +100,7 @@ ExecutorEvent = (
     | EndRole
     | AbortStart
     | Resume
+    | HoldOperations
     | ChildExited
     | UnitChanged
     | Tick

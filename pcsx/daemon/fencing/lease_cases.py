@@ -11,6 +11,7 @@ from typing import Final
 from pcsx.cib.nodes.fence_reach import has_only_watchdog
 from pcsx.cib.nodes.fencing import Devices, devices_of
 from pcsx.daemon.state.cluster_state import ClusterState
+from pcsx.daemon.state.lease_records import LEASE_DEVICE
 from pcsx.daemon.state.ledger import Fencing
 from pcsx.text.released_texts import BY_CLUSTER
 
@@ -21,7 +22,7 @@ WATCHDOG_DEVICE: Final = "watchdog"
 def is_expired_lease(case: Fencing) -> bool:
     """Return whether *case* was completed by waiting until the lease of a lost node had expired."""
     # A node that was not lost has reset itself on the DC's order, which is a real fencing.
-    return case.lost and case.verdict == "done" and case.device == WATCHDOG_DEVICE
+    return case.lost and case.verdict == "done" and case.device in (WATCHDOG_DEVICE, LEASE_DEVICE)
 
 
 class LeaseCases:

@@ -31,6 +31,7 @@ from pcsx.daemon.changes.last_node_writer import LastNodeWriter
 from pcsx.daemon.changes.unblocking import Unblocking
 from pcsx.daemon.changes.unconfirmed_changes import TimedUndo
 from pcsx.daemon.controller.controller import Controller
+from pcsx.daemon.controller.lease_expiry import LeaseExpiry
 from pcsx.daemon.controller.loss_planner import LossPlanner
 from pcsx.daemon.controller.past_decisions import Decisions
 from pcsx.daemon.effects import (
@@ -57,6 +58,7 @@ from pcsx.daemon.member.idle_waiters import IdleWaiters
 from pcsx.daemon.member.isolation import Isolation
 from pcsx.daemon.member.kept_copies import KeptCopies
 from pcsx.daemon.member.leader_wait import LeaderWait
+from pcsx.daemon.member.lease_keeper import LeaseKeeper
 from pcsx.daemon.member.message_dispatch import MessageDispatch
 from pcsx.daemon.member.missed_changes import MissedChanges
 from pcsx.daemon.member.node_reports import NodeReports
@@ -225,8 +227,21 @@ class MemberComponents:
         fences = self.fences
 
         self.attributes = parts.add_machine(attrs.Attributes(), self.set_attributes)
+        lease_expiry = add(
+            LeaseExpiry(
+                state,
+                proposals,
+                member_port,
+                holds_locks=lambda node: bool(self.services.locks.table.of_node(node)),
+            )
+        )
         controller = Controller(
-            state, self.decisions, fences.executors, takeover, ring.log.last_contact_ms
+            state,
+            self.decisions,
+            fences.executors,
+            takeover,
+            ring.log.last_contact_ms,
+            lease_expiry.expected_ms,
         )
         self.controller = parts.add_machine(controller, member_port.control)
         self.loss_planner = add(LossPlanner(state))
@@ -251,6 +266,17 @@ class MemberComponents:
         self.watchdog = add(
             WatchdogKeeper(state, ring, local, fences.fencer, proposals, member_port)
         )
+        self.lease_keeper = add(
+            LeaseKeeper(
+                boot=boot.counter,
+                cluster_state=state,
+                local=local,
+                own_report=self._own_report,
+                proposals=proposals,
+                member_port=member_port,
+                is_barred=lambda: self.watchdog.lease.is_lost,
+            )
+        )
         self.shutdown = add(
             Shutdown(
                 state_writer=writer,
@@ -259,6 +285,7 @@ class MemberComponents:
                 fencer=fences.fencer,
                 takeover=takeover,
                 watchdog=self.watchdog,
+                lease_keeper=self.lease_keeper,
                 member_port=member_port,
             )
         )

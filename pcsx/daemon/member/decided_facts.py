@@ -29,6 +29,7 @@ from pcsx.daemon.ports.part import (
 from pcsx.daemon.ports.proposals import Proposals
 from pcsx.daemon.state import ledger, left_running, tokens
 from pcsx.daemon.state.failure_fencings import CausesForgotten
+from pcsx.daemon.state.lease_records import LeaseExpired
 from pcsx.daemon.state.ledger import (
     LEFT,
     BootEnded,
@@ -107,6 +108,8 @@ class DecidedFacts(MemberPart):
             case FenceClosed(case) if case_before is None or not case_before.verdict:
                 effects += self._on_case_closed(case, now)
             case FencedAlone():
+                effects += self._on_case_closed(index, now)
+            case LeaseExpired() if index in self._cluster_state.ledger.fencings:
                 effects += self._on_case_closed(index, now)
             case ClaimsChanged():
                 effects += self._member_port.control(dc.ClaimsCommitted(), now)

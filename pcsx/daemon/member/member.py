@@ -63,7 +63,15 @@ from pcsx.ring.log.reconfiguration import without_leaver
 from pcsx.ring.port import FromHeart, SendFrame
 from pcsx.ring.quorum import Voters
 from pcsx.ring.ring import Ring
-from pcsx.ring.transport.frames import Armed, Boot, Doubt, HeartStats, Unconfigure
+from pcsx.ring.transport.frames import (
+    Armed,
+    Boot,
+    Doubt,
+    GrantAges,
+    HeartStats,
+    LeaseReport,
+    Unconfigure,
+)
 from pcsx.values import Now, Tick, earlier
 
 _RING_EVENTS: Final = frozenset((FromHeart, events.RingStepped, events.DiskPersisted))
@@ -151,6 +159,7 @@ class Member(MemberComponents):
         effects += self.keys.configured(now)
         effects += [*self.timed_undo.sync_deadlines(now), *self._want_metadata(now)]
         effects += self._abandoned_restarts.schedule_check(now)
+        effects += self.lease_keeper.begin()
         return effects + self.step_ring(Tick(), now)
 
     @property
@@ -217,6 +226,10 @@ class Member(MemberComponents):
                     *self.local_faults.check_links(stats.get("peers", {}), now),
                     *self._publish_stats(stats),
                 ]
+            case FromHeart(LeaseReport() | GrantAges() as frame):
+                return self.parts.publish(frame, now)
+            case events.CoverageChecked() | events.ServicesDiscarded():
+                return self.parts.publish(event, now)
             case events.PacemakerChecked(is_running):
                 return self.pacemaker_guard.report(now, is_running=is_running)
             case events.DiskChecked(fault):

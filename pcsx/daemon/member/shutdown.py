@@ -16,6 +16,7 @@ they do not.
 """
 
 from collections.abc import Mapping
+from dataclasses import replace
 from datetime import datetime
 from typing import Final
 
@@ -30,6 +31,7 @@ from pcsx.daemon.executor.parting_probes import REPORT_MS, PartingProbes
 from pcsx.daemon.executor.port import Resume, StopAll
 from pcsx.daemon.fencing.fencer import Fencer
 from pcsx.daemon.fencing.watchdog_lease import LeaseState
+from pcsx.daemon.member.lease_keeper import LeaseKeeper, PauseEnded, ServicesPaused
 from pcsx.daemon.member.state_writer import StateWriter
 from pcsx.daemon.member.watchdog_keeper import LeaseLost, LeaseRegained, WatchdogKeeper
 from pcsx.daemon.ports.controller import ReplanNeeded
@@ -70,6 +72,7 @@ class Shutdown(MemberPart):
         fencer: Fencer,
         takeover: Takeover,
         watchdog: WatchdogKeeper,
+        lease_keeper: LeaseKeeper,
         member_port: MemberPort,
     ) -> None:
         self._state_writer = state_writer
@@ -79,6 +82,7 @@ class Shutdown(MemberPart):
         self._fencer = fencer
         self._takeover = takeover
         self._watchdog = watchdog
+        self._lease_keeper = lease_keeper
         self._member_port = member_port
 
         self.rules = StopRules(stops=False, takeover="never", limits=(), before=())
@@ -127,8 +131,13 @@ class Shutdown(MemberPart):
         }
 
     def news_handlers(self) -> Mapping[type, NewsHandler]:
-        """Return the handlers of the watchdog's lease."""
-        return {LeaseLost: self._on_lease_lost, LeaseRegained: self._on_lease_regained}
+        """Return the handlers of the watchdog's lease, and of a pause."""
+        return {
+            LeaseLost: self._on_lease_lost,
+            LeaseRegained: self._on_lease_regained,
+            ServicesPaused: self._on_paused,
+            PauseEnded: self._on_pause_ended,
+        }
 
     def read_settings(self, cib: Cib) -> None:
         """Read how resources are stopped without quorum, if other nodes rely on that."""
@@ -219,6 +228,7 @@ class Shutdown(MemberPart):
         """Begin the shutdown: the DC moves this node's resources away, and then releases it."""
         if self._shutdown_since_ms is not None or self._probe_check_ms is not None:
             return []
+        self._lease_keeper.begin_leaving(now)
         return self._begin_once_probed(now)
 
     def _begin_once_probed(self, now: Now) -> list[Effect]:
@@ -260,6 +270,8 @@ class Shutdown(MemberPart):
         # `leave` would do this too, but if all nodes are stopping, quorum may be gone by then.
         if self._watchdog.policy.needs_lease and self._leaves_resources_running:
             effects += self._watchdog.withdraw(now)
+        if self._lease_keeper.lease.is_limited and self._leaves_resources_running:
+            self._lease_keeper.withdraw(now)
 
         self._has_announced_shutdown = True
         return [*effects, *self._report_shutdown(str(now.wall_s), now)]
@@ -302,7 +314,15 @@ class Shutdown(MemberPart):
         stop = StopAll(
             why, limits=limits, unprobed=unprobed, spared=self._spared_resources(unprobed)
         )
-        return self._member_port.run(stop, now)
+        return self._run_stops(stop, now)
+
+    def _run_stops(self, stop: StopAll, now: Now) -> list[Effect]:
+        effects = self._lease_keeper.prepare_stops(now, is_taken_over=self.verdict == "FENCED")
+
+        # What a killed service has left, such as a suspended volume, can block an ordinary stop.
+        if self._lease_keeper.has_killed:
+            stop = replace(stop, kill_at_ms=now.ms)
+        return effects + self._member_port.run(stop, now)
 
     def _spared_resources(self, unprobed: tuple[ActionOrder, ...]) -> frozenset[str]:
         """Return the unmanaged resources and their dependencies, which are left running.
@@ -362,6 +382,13 @@ class Shutdown(MemberPart):
             self._leave_at_ms = now.ms + CHECK_MS
             return self._watchdog.withdraw(now)
 
+        # Without a daemon to renew the lease, the filters would silence what keeps running.
+        node_lease = self._lease_keeper.lease
+        if self._local.history.left_running and node_lease.is_limited and node_lease.is_open:
+            self._lease_keeper.withdraw(now)
+            self._leave_at_ms = now.ms + CHECK_MS
+            return []
+
         # The others expect a node with `shutdown` to run nothing, so withdraw it before leaving.
         if self._has_announced_shutdown and self._has_unrecorded_resources:
             self._has_announced_shutdown = False
@@ -369,7 +396,8 @@ class Shutdown(MemberPart):
             return self._report_shutdown("", now)
 
         self.leaving = True
-        return self._member_port.step_ring(port.Leave(), now)
+        released = [] if self._local.history.left_running else self._lease_keeper.release()
+        return released + self._member_port.step_ring(port.Leave(), now)
 
     @property
     def _has_unrecorded_resources(self) -> bool:
@@ -407,6 +435,9 @@ class Shutdown(MemberPart):
         They do under the policy `fence`, and without fencing. In a two-node cluster the other node
         must fence this one before it takes over, so nothing is stopped here.
         """
+        if self._lease_keeper.can_pause(now):
+            return self._lease_keeper.pause(now)
+
         rules = self.rules
         policy = self._cluster_state.options.no_quorum_policy
         self._must_exit = policy is QuorumPolicy.FENCE and not self._ring.log.solo.partner
@@ -439,6 +470,8 @@ class Shutdown(MemberPart):
         for record in left_running.read(state.ledger.tickets):
             if (record.node, record.boot.counter) == (state.me, previous_boot):
                 return []
+        if self._lease_keeper.can_pause(now):
+            return self._lease_keeper.pause(now)
         self._state_writer.set_stops_resources(self.rules.stops_on(state.me))
         if not state.stops_resources:
             return []
@@ -455,7 +488,7 @@ class Shutdown(MemberPart):
             unprobed=unprobed,
             spared=self._keep_duplicable(unprobed),
         )
-        return self._member_port.run(stop, now)
+        return self._run_stops(stop, now)
 
     def _keep_duplicable(self, unprobed: tuple[ActionOrder, ...]) -> frozenset[str]:
         """Note and return the resources that may keep running, as a second copy does no harm."""
@@ -473,6 +506,22 @@ class Shutdown(MemberPart):
             self._watchdog.lease.on_services_stopped()
             return self._watchdog.update(now)
 
+        if self._lease_keeper.can_pause(now):
+            return self._lease_keeper.pause(now)
+        return self._stop_exclusive("the watchdog's lease has ended", lost.kill_at_ms, now)
+
+    def _on_paused(self, _news: ServicesPaused, now: Now) -> list[Effect]:
+        """Call off the reset. After a takeover, the log grants these services no new lease."""
+        if self._watchdog.lease.state is not LeaseState.LOST:
+            return []
+        self._watchdog.lease.on_services_stopped()
+        return self._watchdog.update(now)
+
+    def _on_pause_ended(self, _news: PauseEnded, now: Now) -> list[Effect]:
+        return self._stop_exclusive("this node has no lease", now.ms, now)
+
+    def _stop_exclusive(self, why: str, kill_at_ms: int, now: Now) -> list[Effect]:
+        """Stop all that must run once, managed or not."""
         self._state_writer.set_stops_resources(True)
         probes = self._all_probes()
         spared = self._keep_duplicable(probes)
@@ -481,8 +530,7 @@ class Shutdown(MemberPart):
         if not self._must_exit:
             spared |= instances_of({CHECKER}, self._local.executor.active)
 
-        why = "the watchdog's lease has ended"
-        return self._stop_by_force(why, lost.kill_at_ms, probes, spared, now)
+        return self._stop_by_force(why, kill_at_ms, probes, spared, now)
 
     def _all_probes(self) -> tuple[ActionOrder, ...]:
         """Return probes for all that may be running here unnoticed, also if started by hand."""
@@ -505,7 +553,7 @@ class Shutdown(MemberPart):
             spared=spared,
             kill_at_ms=kill_at_ms,
         )
-        return self._member_port.run(stop, now)
+        return self._run_stops(stop, now)
 
     def _on_lease_regained(self, _news: LeaseRegained, now: Now) -> list[Effect]:
         note = port.Note("node", "the watchdog's lease has been renewed", port.Priority.NOTICE)
@@ -560,7 +608,9 @@ class Shutdown(MemberPart):
         self._stopping = True
 
         # The others could not know that the services had stopped in time.
-        has_stopped = self._watchdog.lease.state is LeaseState.CLEARED
+        is_silent = self._lease_keeper.can_pause(now) and not self._lease_keeper.lease.is_open
+        has_stopped = is_silent or self._watchdog.lease.state is LeaseState.CLEARED
+        self._lease_keeper.give_up()
         panics = self._cluster_state.options.fence_reaction == "panic"
         if kind == "FENCED" and panics and not has_stopped:
             return [note, ResetMachine(f"this node was fenced but is still running: {reason}")]
@@ -600,6 +650,8 @@ class Shutdown(MemberPart):
             effects.append(
                 ResetMachine(f"this node was fenced, but could not stop {' '.join(failed)}")
             )
+        if self.verdict and not failed:
+            effects += self._lease_keeper.release()
         if self.verdict:
             return [*effects, SendFrame(Unconfigure()), LeftRing(self.verdict)]
 
@@ -617,6 +669,9 @@ class Shutdown(MemberPart):
             return [*effects, SendFrame(Unconfigure()), LeftRing("quorum was lost")]
 
         # The local DC takes care of the duplicable resources. No others start without the lease.
-        if self._kept_running and not failed:
+        # A node that has given up its services although it has quorum is not told of that again.
+        has_quorum = self._cluster_state.quorum.quorate and not watchdog.lease.is_lost
+        is_waiting_for_orders = has_quorum and self._lease_keeper.has_killed
+        if (self._kept_running or is_waiting_for_orders) and not failed:
             effects += self._resume(now)
         return effects

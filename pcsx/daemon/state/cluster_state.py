@@ -41,6 +41,7 @@ from pcsx.cib.state.status import (
     DATA_ON,
     HELD,
     HOLDS_QUORUM,
+    LEASE,
     NO_WATCHDOG,
     NOT_CONNECTED,
     STILL_ARMING,
@@ -56,6 +57,7 @@ from pcsx.cib.state.tickets import State
 from pcsx.cib.state.uncommitted_tickets import UncommittedChange, apply_changes, changes_in
 from pcsx.common.fencing_hardware import DEVICE_FAULTS, WATCHDOG_HEALTH, WatchdogHealth
 from pcsx.common.lean import dataclass
+from pcsx.common.lease_model import LeaseStatus
 from pcsx.daemon.state.data_holds import DataHold
 from pcsx.daemon.state.duplicates import copy_attributes, stray_attributes
 from pcsx.daemon.state.fence_limits import (
@@ -157,6 +159,7 @@ class ClusterState:
     _bundles: list[str] = field(default_factory=list)
     """Bundles that the scheduler does not use yet, because their nodes are not registered."""
     _policy_cache: tuple[Cib, str, Cib] | None = None
+    _means_cache: tuple[Cib, tuple[str, ...], Cib] | None = None
     _maintenance_cache: tuple[Cib, Cib] | None = None
     _history_cache: HistoryCache = field(default_factory=HistoryCache)
     _members_cache: tuple[View | None, tuple[int, ...]] = (None, ())
@@ -463,7 +466,7 @@ class ClusterState:
         """
         situation = self.situation(has_all_remotes=True)
         if as_committed:
-            committed = self._with_watchdog(self.ledger.replica.cib)
+            committed = self._with_fencing_means(self.ledger.replica.cib)
             situation = replace(situation, configuration=committed)
         return situation.document(self._history_cache)
 
@@ -620,8 +623,9 @@ class ClusterState:
         if state.remote or not self.fencing or not may_be_fenced(dict(state.attributes), cib):
             return {}
         # Every start would wait forever for a fencing that nobody can carry out.
-        has_only_watchdogs = self.options.watchdog_timeout_ms and not devices_of(cib).devices
-        if has_only_watchdogs and not self.can_reset_itself(int(state.id)):
+        relies_on_leases = self.options.watchdog_timeout_ms or self.has_leases
+        lacks_devices = relies_on_leases and not devices_of(cib).devices
+        if lacks_devices and not self.can_reset_itself(int(state.id)):
             return {WATCHDOG_ONLY: "true"}
         return {HOLDS_QUORUM: "true"} if self.is_needed_for_quorum(int(state.id)) else {}
 
@@ -747,9 +751,25 @@ class ClusterState:
             if node.is_shown
         )
 
+    @property
+    def has_leases(self) -> bool:
+        """Return whether a member can hold a lease, so that what it covers can be started."""
+        return any(
+            LEASE in node.attributes for node in self.node_table.nodes.values() if node.is_shown
+        )
+
+    @property
+    def is_paused(self) -> bool:
+        """Return whether all members have frozen their services, so that none need be stopped."""
+        nodes = (self.node_table.nodes.get(id) for id in self.members)
+        statuses = {node.attributes.get(LEASE) if node is not None else None for node in nodes}
+        return statuses == {LeaseStatus.PAUSED}
+
     def _configuration(self, remotes: Iterable[RemoteEntry]) -> Cib:
         """Return the committed configuration with the effective `no-quorum-policy`."""
-        cib = self._with_watchdog(self._local_part(frozenset(remote.name for remote in remotes)))
+        cib = self._with_fencing_means(
+            self._local_part(frozenset(remote.name for remote in remotes))
+        )
         if self.quorum.quorate:
             return cib
         is_configured = self.no_quorum_policy is self.options.no_quorum_policy
@@ -764,7 +784,7 @@ class ClusterState:
         """
         policy = self.options.no_quorum_policy
         is_delayed = self.awaits_leader and policy in (QuorumPolicy.STOP, QuorumPolicy.DEMOTE)
-        if is_delayed or self.freezes_alone:
+        if is_delayed or self.freezes_alone or self.is_paused:
             return QuorumPolicy.FREEZE
         # No node fences without quorum, so under `fence` each node stops its own resources.
         return QuorumPolicy.STOP if policy is QuorumPolicy.FENCE else policy
@@ -783,8 +803,17 @@ class ClusterState:
         is_alone = self.members == (self.me,) and not self.quorum.quorate
         return is_alone and bool(self.partner) and not self.freezes_alone
 
-    def _with_watchdog(self, cib: Cib) -> Cib:
-        return set_properties(cib, {"have-watchdog": "true"}) if self.has_watchdog else cib
+    def _with_fencing_means(self, cib: Cib) -> Cib:
+        means = {"have-watchdog": self.has_watchdog, "have-leases": self.has_leases}
+        properties = tuple(name for name, is_present in means.items() if is_present)
+        if not properties:
+            return cib
+
+        cached = self._means_cache
+        if cached is None or cached[0] is not cib or cached[1] != properties:
+            edited = set_properties(cib, dict.fromkeys(properties, "true"))
+            self._means_cache = cached = (cib, properties, edited)
+        return cached[2]
 
     def _local_part(self, remotes: frozenset[str]) -> Cib:
         """Return the committed configuration without the nodes that this partition cannot use.

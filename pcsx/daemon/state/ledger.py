@@ -33,6 +33,7 @@ from pcsx.daemon.state.event_history import EventHistory, HistoryEvent, HistoryW
 from pcsx.daemon.state.failure_fencings import CausesForgotten, FailureFencings, FencingCause
 from pcsx.daemon.state.incidents import IncidentComposed, IncidentDelivered, Incidents
 from pcsx.daemon.state.job_records import JobRecords, JobRecordSwapped
+from pcsx.daemon.state.lease_records import LEASE_DEVICE, LeaseExpired, LeaseRecord
 from pcsx.daemon.state.ownership import Claim, ClaimsChanged, OwnershipRecord
 from pcsx.daemon.state.remote_registry import (
     DeletedResource,
@@ -266,6 +267,8 @@ Fact = (
     | JobRecordSwapped
     | WatchdogAnnounced
     | DataHold
+    | LeaseRecord
+    | LeaseExpired
 )
 
 _CODEC: Final[Codec[Fact]] = Codec(
@@ -310,6 +313,9 @@ _CODEC: Final[Codec[Fact]] = Codec(
         # From level 8 on:
         120: WatchdogAnnounced,
         125: DataHold,
+        # From level 9 on:
+        130: LeaseRecord,
+        131: LeaseExpired,
     },
 )
 
@@ -421,6 +427,8 @@ class Ledger:
         """Cases by number: the open ones, and the newest `HISTORY_MAX` closed ones."""
         self.watchdogs: dict[int, WatchdogAnnounced] = {}
         """What each node has last announced about its watchdog, once it has made a promise."""
+        self.leases: dict[int, LeaseRecord] = {}
+        """The newest record of each node's lease."""
         self.failure_fencings = FailureFencings()
         self.standby_failures: dict[int, StandbyFailed] = {}
         """The last failure for which each node was fenced as a broken standby."""
@@ -474,6 +482,10 @@ class Ledger:
                 self._forget_deleted_resources()
             case WatchdogAnnounced(node) if fact.is_newer_than(self.watchdogs.get(node)):
                 self.watchdogs[node] = fact
+            case LeaseRecord(node) if fact.is_newer_than(self.leases.get(node)):
+                self.leases[node] = fact
+            case LeaseExpired():
+                self._apply_lease_expiry(index, fact)
             case StandbyFailed(node):
                 self.standby_failures[node] = fact
             case UnprovenChecks(new_keys, dropped):
@@ -539,6 +551,25 @@ class Ledger:
             self.tickets.pop(fact.ticket, None)
         else:
             self.tickets[fact.ticket] = new
+
+    def _apply_lease_expiry(self, index: int, fact: LeaseExpired) -> None:
+        # With a newer record, the node has returned first, and its services are running again.
+        record = self.find_lease(fact.node)
+        if record is None or (record.boot, record.serial) != (fact.boot, fact.serial):
+            return
+
+        case = FencedAlone(
+            target=fact.node,
+            boot=fact.newest_boot,
+            action="off",
+            device=LEASE_DEVICE,
+            executor=0,
+            took_ms=0,
+            by=fact.by,
+            began_s=fact.wall_s,
+            ended_s=fact.wall_s,
+        )
+        self._apply_solo_fencing(index, case)
 
     def _apply_solo_fencing(self, index: int, fact: FencedAlone) -> None:
         self.fencings[index] = Fencing(
@@ -610,6 +641,15 @@ class Ledger:
             return None
         return announced
 
+    def find_lease(self, node: int) -> LeaseRecord | None:
+        """Return the lease whose expiry would end all boots of *node* that have run anything."""
+        record = self.leases.get(node)
+        if record is None or record.is_withdrawal or self.boots.is_over(node, record.boot):
+            return None
+
+        # A later boot may have started services on a kernel without the filters.
+        return record if record.boot >= self.boots.admitted.get(node, 0) else None
+
     def open_cases(self) -> list[Fencing]:
         """Return the open fencing cases, the oldest first."""
         return [case for _, case in sorted(self.fencings.items()) if not case.verdict]
@@ -658,6 +698,8 @@ class Ledger:
             plain["standby_failures"] = [astuple(failure) for _, failure in failures]
         if self.watchdogs:
             plain["watchdogs"] = [astuple(entry) for _, entry in sorted(self.watchdogs.items())]
+        if self.leases:
+            plain["leases"] = [astuple(record) for _, record in sorted(self.leases.items())]
         if self.unproven_checks:
             plain["unproven_checks"] = sorted(self.unproven_checks)
         if self.reach_records:
@@ -719,6 +761,8 @@ class Ledger:
         ledger.standby_failures = restore_failures(plain.get("standby_failures", ()))
         watchdogs = (WatchdogAnnounced(*row) for row in plain.get("watchdogs", ()))
         ledger.watchdogs = {announced.node: announced for announced in watchdogs}
+        leases = map(LeaseRecord.from_row, plain.get("leases", ()))
+        ledger.leases = {record.node: record for record in leases}
         ledger.unproven_checks = set(plain.get("unproven_checks", ()))
         records = typed_json.decode(list[ReachRecord], plain.get("reach_records", []))
         ledger.reach_records = {record.address: record for record in records}

@@ -18,6 +18,7 @@ from typing import Final
 from pcsx.common.lean import dataclass
 from pcsx.daemon.state.compression import packed, unpacked
 from pcsx.daemon.state.event_history import HistoryEvent
+from pcsx.daemon.state.lease_records import LeaseRecord
 from pcsx.daemon.state.records import ActionOrder, OpRecord
 from pcsx.ring.codec import Codec, Malformed
 from pcsx.ring.port import ViewId
@@ -386,6 +387,31 @@ class DeliveryResult:
     addresses_done: tuple[str, ...]
 
 
+@dataclass(frozen=True, slots=True)
+class LeaseRequest:
+    """The sender asks the leader to commit this *record* of its lease."""
+
+    record: LeaseRecord
+
+
+@dataclass(frozen=True, slots=True)
+class GrantQuery:
+    """The DC *asker* wants to know for how long the members have granted *nodes* no lease."""
+
+    asker: int
+    term: int
+    asked_ms: int
+    nodes: tuple[int, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class GrantReport:
+    """The sender's answer to *query*: each node, with that time in ms."""
+
+    query: GrantQuery
+    ages: tuple[tuple[int, int], ...]
+
+
 ViewMessage = (
     NodeStatus
     | ShortStatus
@@ -416,6 +442,9 @@ ViewMessage = (
     | HistoryShared
     | DeliveryOrder
     | DeliveryResult
+    | LeaseRequest
+    | GrantQuery
+    | GrantReport
 )
 
 _CODEC: Final[Codec[ViewMessage]] = Codec(
@@ -450,6 +479,10 @@ _CODEC: Final[Codec[ViewMessage]] = Codec(
         60: HistoryShared,
         61: DeliveryOrder,
         62: DeliveryResult,
+        # From level 9 on:
+        70: LeaseRequest,
+        71: GrantQuery,
+        72: GrantReport,
     },
 )
 

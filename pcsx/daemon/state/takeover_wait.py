@@ -118,7 +118,7 @@ class Takeover:
         if watchdog_ms and resets_without_quorum:
             wait_ms = keep_ms + 2 * watchdog_ms
             row = "an armed watchdog that is used for fencing"
-            return Wait(kind, _add_drift_margin(wait_ms), row, "its watchdog lease will expire")
+            return Wait(kind, add_drift_margin(wait_ms), row, "its watchdog lease will expire")
 
         if not worst.stops_on(node):
             why = "it is configured to keep running services without quorum"
@@ -136,8 +136,8 @@ class Takeover:
         )
         if watchdog_ms:
             wait_ms = keep_ms + stop_ms + 2 * watchdog_ms
-            return Wait(kind, _add_drift_margin(wait_ms), "an armed watchdog", why)
-        return Wait(kind, _add_drift_margin(keep_ms + stop_ms + beat_ms), "no watchdog", why)
+            return Wait(kind, add_drift_margin(wait_ms), "an armed watchdog", why)
+        return Wait(kind, add_drift_margin(keep_ms + stop_ms + beat_ms), "no watchdog", why)
 
     def needs_confirmation(self, node: int, node_state: NodeStatusTable | None) -> bool:
         """Return whether no wait would be long enough if the online *node* were lost now."""
@@ -198,7 +198,7 @@ def watchdog_deadline_ms(
 
     timeout_ms, _ = parse_watchdog(announced.value)
     wait_ms = max(LeaseTimes(keep_ms, timeout_ms).wait_ms, keep_ms + wanted_ms)
-    return contact_ms + _add_drift_margin(wait_ms)
+    return contact_ms + add_drift_margin(wait_ms)
 
 
 def watchdog_of(node_state: NodeStatusTable | None) -> tuple[int, bool]:
@@ -210,6 +210,6 @@ def watchdog_of(node_state: NodeStatusTable | None) -> tuple[int, bool]:
     return parse_watchdog(value)
 
 
-def _add_drift_margin(wait_ms: int) -> int:
+def add_drift_margin(wait_ms: int) -> int:
     """Return *wait_ms* with 1 % added, as this node's clock may be faster than the other's."""
     return (wait_ms * 101 + 99) // 100

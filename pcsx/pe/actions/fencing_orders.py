@@ -96,6 +96,8 @@ def _order_dc_last(
 
 def describe_missing_fencing(work: WorkingSet) -> str:
     """Return why no fencing is available."""
+    if work.options.have_leases:
+        return "no fence device or watchdog exists, and the nodes' leases do not cover its agent"
     if not work.options.watchdog_timeout_ms:
         return "no fence device exists"
     return "no watchdog is armed" if work.quorate else "no watchdog is armed until there is quorum"

@@ -11,6 +11,7 @@ from pcsx.cib.evaluate import integer_of
 from pcsx.pe.actions.make import ensure_action
 from pcsx.pe.assign.check_failures import apply_check_failures
 from pcsx.pe.assign.data_holds import apply_data_holds
+from pcsx.pe.assign.leases import ban_uncovered
 from pcsx.pe.assign.preferences import applies
 from pcsx.pe.explain.notes import note
 from pcsx.pe.health.checks import has_failed_checks_too_often
@@ -52,6 +53,7 @@ def prepare_scores(work: WorkingSet) -> None:
     for node in work.nodes:
         _apply_thresholds(work, node)
         ban_kept_off(work, node)
+        ban_uncovered(work, node)
     for top in work.resources:
         _apply_discovery(top, inherited=False)
     apply_check_failures(work)

@@ -8,6 +8,7 @@ from pcsx.pe.assign.failing_nodes import avoid_failing_node
 from pcsx.pe.assign.guest_memory import emptiest_host, forbid_full_hosts, guests_placed_with
 from pcsx.pe.assign.keeping import kept_node
 from pcsx.pe.assign.last_node import return_to_last_node
+from pcsx.pe.assign.leases import lacks_fencing
 from pcsx.pe.assign.nodes import assign_to_node, best_node, current_node, is_usable
 from pcsx.pe.assign.preferences import add_dependent
 from pcsx.pe.assign.utilization import forbid_full_nodes, table_copies
@@ -47,7 +48,7 @@ def assign_primitive(
         work.score_lines += score_lines("pcmk__primitive_assign", rsc)
 
     # Fencing is enabled but impossible, so no resource can be started or moved safely.
-    if work.options.fencing_enabled and not work.fencing_available:
+    if lacks_fencing(work, rsc):
         rsc.managed = False
 
     if not rsc.managed:

@@ -9,6 +9,7 @@ from collections.abc import Collection, Iterator
 from pcsx.cib.resources import drbd_fences
 from pcsx.common.lean import dataclass
 from pcsx.pe.actions.fencing import can_fence
+from pcsx.pe.assign.leases import lacks_fencing
 from pcsx.pe.assign.promotable import promotion_bans
 from pcsx.pe.explain.why import Explainer, health_attributes, is_start_blocked
 from pcsx.pe.model import Clone, Node, Primitive, Resource, Role, WorkingSet
@@ -110,7 +111,7 @@ class RemedyFinder:
                 )
                 return
 
-        if work.options.fencing_enabled and not work.fencing_available:
+        if lacks_fencing(work, rsc):
             if not work.options.watchdog_timeout_ms:
                 yield Remedy(
                     "To let resources start, create a fence device",

@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 
 from pcsx.common.lean import dataclass
 from pcsx.pe.actions.fencing_orders import describe_missing_fencing
+from pcsx.pe.assign.leases import lacks_fencing
 from pcsx.pe.explain.notes import reasons_of
 from pcsx.pe.flags import FIRST_BLOCKS_THEN, MIN_RUNNABLE, OPTIONAL, RUNNABLE
 from pcsx.pe.model import (
@@ -51,6 +52,7 @@ _GLOBAL_REASONS: Final = (
     Why.UNMANAGED,
     Why.ROLE_NOWHERE,
     Why.KEPT_OFF,
+    Why.NO_LEASE,
 )
 """Reasons that apply on every node."""
 _PRIMARY_MISSING: Final = (Why.PRIMARY_NOWHERE, Why.BELONGS_NOWHERE, Why.ROLE_NOWHERE)
@@ -388,7 +390,7 @@ class Explainer:
                 return f"{node.name} is lost, and its resources might still be running."
             if node.in_maintenance:
                 return f"{node.name} is in maintenance, so the cluster leaves its resources alone."
-        if work.options.fencing_enabled and not work.fencing_available:
+        if lacks_fencing(work, rsc):
             return f"Fencing is required (stonith-enabled), but {describe_missing_fencing(work)}."
         if rsc.maintenance:
             return f"{self.find_meta_owner(rsc, 'maintenance') or rsc.id} is in maintenance."

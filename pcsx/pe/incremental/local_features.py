@@ -67,8 +67,8 @@ _LOCAL_OPTIONS: Final = frozenset("""
     cancel_removed_actions start_failure_is_fatal startup_probes shutdown_escalation_ms enable_acl
     fencing_enabled fencing_action fencing_timeout_ms fencing_attempts_max fence_reaction
     have_watchdog watchdog_timeout_ms concurrent_fencing startup_fencing priority_fencing_delay_ms
-    node_pending_timeout_ms unfenced_takeover unsafe_two_node watchdog_search
-    health_strategy health_base health_green health_yellow health_red
+    node_pending_timeout_ms unfenced_takeover unsafe_two_node watchdog_search have_leases
+    lease_fencing health_strategy health_base health_green health_yellow health_red
     dc_deadtime_ms recheck_interval_ms transition_delay_ms cluster_delay_ms batch_limit
     migration_limit node_action_limit load_threshold
 """.split())  # fmt: skip  # noqa: SIM905

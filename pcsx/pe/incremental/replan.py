@@ -399,13 +399,13 @@ def _cache_run(
         resources=tuple(rsc for rsc in parsed.document.resources if isinstance(rsc, Template)),
         constraints=(),
     )
-    empty = read(without_resources, wall, devices=work.fencing_available)
+    empty = read(without_resources, wall, devices=work.has_fencing_hardware)
     cluster_state = _cluster_state_of(empty, decide(empty))
     if empty.actions or cluster_state != _cluster_state_of(work, transition):
         return None
 
     cache = _CachedRun(
-        wall, work.fencing_available, cluster_state, dict(work.placed_counts), held_scopes(work)
+        wall, work.has_fencing_hardware, cluster_state, dict(work.placed_counts), held_scopes(work)
     )
 
     tops = top_level_ids(work)

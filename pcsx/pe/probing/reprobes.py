@@ -17,6 +17,7 @@ from pcsx.cib.resources.stop_order import reachable
 from pcsx.cib.state.start_failures import MANUAL_ACTION
 from pcsx.pe.actions.base import key_of, new_action
 from pcsx.pe.actions.probes import is_exempt, is_probe_withheld, may_be_active
+from pcsx.pe.assign.leases import lacks_fencing
 from pcsx.pe.constraints.dependencies import dependency_relations
 from pcsx.pe.model import Node, Primitive, Requires, WorkingSet
 from pcsx.pe.probing import reprobe_scopes as scopes
@@ -47,7 +48,6 @@ def held_scopes(work: WorkingSet) -> frozenset[str]:
     That can end without a configuration change, when the node in maintenance is fenced or a failure
     is cleaned up. Without a probe, a service that was moved manually would then be started twice.
     """
-    lacks_fencing = work.options.fencing_enabled and not work.fencing_available
     held = set(map(scopes.down_scope, down_resources(work)))
     for rsc in _services(work):
         nodes = [node.name for node in rsc.active if _is_in_maintenance(node)]
@@ -55,7 +55,7 @@ def held_scopes(work: WorkingSet) -> frozenset[str]:
         # While the probes after a failed migration are repeated, the resource is not blocked.
         migration = work.failed_migrations.get(rsc)
         is_probed_again = migration is not None and migration.is_probed_again
-        if rsc.blocked or is_probed_again or (lacks_fencing and rsc.known):
+        if rsc.blocked or is_probed_again or (rsc.known and lacks_fencing(work, rsc)):
             held.add(scopes.held_scope(history_name(rsc)))
     return frozenset(held)
 

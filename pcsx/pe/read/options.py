@@ -17,4 +17,4 @@ def read_options(work: WorkingSet) -> None:
     if options.no_quorum_policy is QuorumPolicy.FENCE and not may_fence_itself:
         options = replace(options, no_quorum_policy=QuorumPolicy.STOP)
     work.options = options
-    work.fencing_available = options.have_watchdog
+    work.has_fencing_hardware = options.have_watchdog

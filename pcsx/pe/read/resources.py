@@ -162,7 +162,7 @@ def _unpack_primitive(work: WorkingSet, rsc: Primitive) -> bool:
         if standard != "ocf" and clone.promotable:
             return False
     if rsc.is_fence_device:
-        work.fencing_available = True
+        work.has_fencing_hardware = True
         if rsc.meta.get("provides") == "unfencing":
             work.unfencing_in_use = True
     return True

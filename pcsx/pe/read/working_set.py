@@ -45,7 +45,7 @@ def read(
     work.quorum_panic = bool(integer_of(attributes.get("no-quorum-panic")))
     work.dc_id = attributes.get("dc-uuid", "")
     read_options(work)
-    work.fencing_available |= devices
+    work.has_fencing_hardware |= devices
     read_nodes(work, context)
     read_resources(work)
     _read_tags(work)

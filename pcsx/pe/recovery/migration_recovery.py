@@ -113,7 +113,7 @@ def _trial_placement(
     not_in_standby: Collection[str] = (),
 ) -> dict[str, str | None]:
     """Return where each primitive would be placed without pinning; omit those that restart."""
-    trial = read(work.cib, work.wall, sanitized=work.sanitized, devices=work.fencing_available)
+    trial = read(work.cib, work.wall, sanitized=work.sanitized, devices=work.has_fencing_hardware)
     for node in trial.nodes:
         if ignores_memory:
             node.memory = None

@@ -183,7 +183,7 @@ def _would_start_harmlessly(work: WorkingSet, retries: list[_Retry], place: Plac
     """Return whether *retries* give a resource a node, and leave all running ones as they are."""
     states = tuple(_without_failed_starts(state, retries) for state in work.cib.states)
     document = work.cib.narrowed(states=states)
-    trial = read(document, work.wall, sanitized=work.sanitized, devices=work.fencing_available)
+    trial = read(document, work.wall, sanitized=work.sanitized, devices=work.has_fencing_hardware)
     trial.omitted_counts = work.omitted_counts
     place(trial)
     return is_harmless_retry(work, trial, [retry.rsc for retry in retries])

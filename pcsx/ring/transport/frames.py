@@ -220,6 +220,43 @@ class DirectSessions:
     links: tuple[int, ...] = ()
 
 
+@dataclass(frozen=True, slots=True)
+class LeaseReport:
+    """The state of the lease that the heart holds for *boot*; sent when it changes.
+
+    *current* and *proposed* are the serials of its tenures (`leaseholder.py`). Without a current
+    one, the services are silenced.
+    """
+
+    boot: int
+    owner: int
+    """The last boot under which the services were allowed to send."""
+    is_limited: bool
+    """Whether the filters have a deadline."""
+    current: int | None
+    proposed: int | None
+    duration_ms: int
+    """That of the proposed tenure."""
+
+
+@dataclass(frozen=True, slots=True)
+class AskGrantAges:
+    """Request `GrantAges` for *nodes*, on behalf of the DC *asker*."""
+
+    asker: int
+    term: int
+    asked_ms: int
+    nodes: tuple[int, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class GrantAges:
+    """For how many ms the heart has not renewed the lease of each node in *question*."""
+
+    question: AskGrantAges
+    ages: tuple[tuple[int, int], ...]
+
+
 ToBrain = (
     PeerState
     | PeerMessage
@@ -231,6 +268,8 @@ ToBrain = (
     | Armed
     | UnknownCaller
     | DirectSessions
+    | LeaseReport
+    | GrantAges
 )
 
 
@@ -317,6 +356,50 @@ class Guard:
     """When the node's lease allows no more feeds; 0: there is no such time."""
 
 
+@dataclass(frozen=True, slots=True)
+class GrantLeases:
+    """Renew the leases of *nodes* from now on, and of no others."""
+
+    nodes: tuple[int, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class InheritLease:
+    """Take charge of the filters for the *boot* of *node*. They have *until_ms* and *owner*."""
+
+    node: int
+    boot: int
+    until_ms: int
+    owner: int
+
+
+@dataclass(frozen=True, slots=True)
+class ProposeTenure:
+    """Begin a tenure that a quorum of *weights* renews. One without voters never ends."""
+
+    serial: int
+    weights: tuple[tuple[int, int], ...]
+
+
+@dataclass(frozen=True, slots=True)
+class ConfirmTenure:
+    """The log has the record of the tenure *serial*, which now replaces the current one."""
+
+    serial: int
+
+
+@dataclass(frozen=True, slots=True)
+class EndLease:
+    """End all tenures at once."""
+
+
+@dataclass(frozen=True, slots=True)
+class ReleaseLease:
+    """Lift the deadline without a record, because nothing that it covers is running."""
+
+
+LeaseCommand = InheritLease | ProposeTenure | ConfirmTenure | EndLease | ReleaseLease
+
 ToHeart = (
     ConfigureHeart
     | Unconfigure
@@ -327,4 +410,7 @@ ToHeart = (
     | AskStats
     | Guard
     | AskDirect
+    | GrantLeases
+    | AskGrantAges
+    | LeaseCommand
 )

@@ -17,17 +17,22 @@ from pcsx.ring.port import Note
 from pcsx.ring.transport.failure_detector import Detector
 from pcsx.ring.transport.frames import (
     AskDirect,
+    AskGrantAges,
     AskStats,
     Boot,
     ConfigureHeart,
     DirectSession,
     DirectSessions,
+    GrantAges,
+    GrantLeases,
     Guard,
     HeartStats,
+    LeaseCommand,
     ToHeart,
     Transmit,
     Unconfigure,
 )
+from pcsx.ring.transport.grants import Grants
 from pcsx.ring.transport.heart_counters import HeartCounters
 from pcsx.ring.transport.heart_port import (
     Bind,
@@ -41,12 +46,13 @@ from pcsx.ring.transport.heart_port import (
     WatchdogArmed,
     WatchdogPetted,
 )
+from pcsx.ring.transport.leaseholder import Leaseholder
 from pcsx.ring.transport.packets import MAGIC, OVERHEAD, Dropped
 from pcsx.ring.transport.ring_heart import RingHeart
 from pcsx.ring.transport.seal import PACKET_CIPHERS, PacketCiphers
 from pcsx.ring.transport.session import Gate, LocalIdentity
 from pcsx.ring.transport.watchdog_feeder import WatchdogFeeder
-from pcsx.values import Now, Tick
+from pcsx.values import Now, Tick, earlier
 lazy from pcsx.replies import TransportStats
 
 
@@ -80,6 +86,8 @@ class Heart:
         self._reported_sessions: tuple[DirectSession, ...] | None = None
         """The direct path sessions last reported to the brain, or None if it has not asked."""
         self._watchdog = WatchdogFeeder()
+        self._leaseholder = Leaseholder()
+        self._grants: Grants | None = None
 
     @property
     def is_leaving(self) -> bool:
@@ -121,7 +129,7 @@ class Heart:
         if ring is not None and ring.notices_changed:
             out.append(ring.death_notices())
 
-        due_ms = self._watchdog.deadline_ms
+        due_ms = earlier(self._watchdog.deadline_ms, self._leaseholder.deadline_ms)
         if ring is not None:
             ring_due_ms = ring.next_ms()
             if due_ms is None or ring_due_ms < due_ms:
@@ -161,6 +169,7 @@ class Heart:
 
     def _tick(self, now_ms: int, out: list[HeartEffect]) -> None:
         out += self._watchdog.tick(now_ms, self._brain_heard_ms)
+        out += self._leaseholder.tick(now_ms)
 
         ring = self.ring
         if ring is None:
@@ -193,6 +202,12 @@ class Heart:
                 out.append(ReportToBrain(HeartStats(self._stats(now_ms))))
             case Guard():
                 out += self._watchdog.on_command(frame, now_ms, self._brain_heard_ms)
+            case GrantLeases(nodes) if ring is not None:
+                ring.grants.grantees = frozenset(nodes)
+            case AskGrantAges(nodes=nodes) if ring is not None:
+                out.append(ReportToBrain(GrantAges(frame, ring.grants.measure_ages(nodes, now_ms))))
+            case _ if ring is not None and isinstance(frame, LeaseCommand):
+                out += self._leaseholder.on_command(frame, ring.detector.timers, now_ms)
             case _ if ring is not None:
                 ring.on_frame(frame, now_ms, out)
 
@@ -223,6 +238,8 @@ class Heart:
             # Continue the row numbers. After force-new the boot is the same, and peers would ignore
             # lower ones.
             last_row_seq = previous.detector.row.seq
+
+        self._grants = self._grants or Grants(now_ms)
         return RingHeart(
             config,
             local,
@@ -231,6 +248,8 @@ class Heart:
             ),
             self.counters,
             now_ms,
+            grants=self._grants,
+            leaseholder=self._leaseholder,
             gate=self._gate,
             handshake_ids=self._handshake_ids,
             realtime=self._realtime,
@@ -238,6 +257,8 @@ class Heart:
 
     def _leave(self, out: list[HeartEffect]) -> None:
         """Forget all peers and close all sockets."""
+        if self._grants is not None:
+            self._grants.grantees = frozenset()
         self.ring = None
         self.deadline_ms = None
         out += (Bind(()), StoreDeathNotices(Boot(0, 0), ()))

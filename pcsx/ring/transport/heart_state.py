@@ -8,8 +8,10 @@ from pcsx.ring.transport import packets
 from pcsx.ring.transport.failure_detector import Detector, PeerHealth
 from pcsx.ring.transport.fragments import Reassembly
 from pcsx.ring.transport.frames import DirectSession, FeatureOffer, ToBrain
+from pcsx.ring.transport.grants import Grants
 from pcsx.ring.transport.heart_counters import HeartCounters
 from pcsx.ring.transport.heart_port import HeartEffect, ReportToBrain
+from pcsx.ring.transport.leaseholder import Leaseholder
 from pcsx.ring.transport.links import Link, PeerLinks
 from pcsx.ring.transport.packets import Refusal
 from pcsx.ring.transport.session import Association, Directory, LocalIdentity
@@ -76,12 +78,16 @@ class HeartState:
         local: LocalIdentity,
         detector: Detector,
         counters: HeartCounters,
+        grants: Grants,
+        leaseholder: Leaseholder,
         now_ms: int,
     ) -> None:
         self.config = config
         self.local = local
         self.detector = detector
         self.counters = counters
+        self.grants = grants
+        self.leaseholder = leaseholder
         self.peers: dict[int, Peer] = {}
         self.removed_peers: dict[int, Association] = {}
         """Nodes that were removed from the cluster, kept so that they can be told so."""

@@ -136,6 +136,10 @@ class Heartbeats:
         links_heard = peer.paths.heard_mask(max(0, now_ms - detector.timers.suspect_ms))
         quiet = packets.QUIET if self._is_quiet(peer) else 0
 
+        channel = peer.association.current
+        if channel is not None and (grant := state.grants.grant(peer.id, channel.boot, now_ms)):
+            tail += packets.pack_grant(grant)
+
         for link in peer.links:
             is_size_recent = now_ms - link.size_heard_ms <= SIZE_HELD_MS
             plain = (

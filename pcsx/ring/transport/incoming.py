@@ -156,6 +156,9 @@ class Incoming:
             return
         health.number = number
 
+        self._state.grants.record_stamp(peer.id, channel.boot, sent_ms)
+        self._state.leaseholder.record_grant(peer.id, packets.unpack_grant(plain))
+
         # The nodes that the peer has heard within its last three heartbeats, as a bit mask.
         health.recently_heard = recently_heard
         health.recently_heard_ms = now_ms

@@ -97,6 +97,15 @@ pack_beat_tail = _BEAT_TAIL.pack
 """Pack the second half of a heartbeat, from *brain_age_ms* on, which is the same for all."""
 BEAT_SIZE: Final = _BEAT.size
 
+_GRANT: Final = struct.Struct(">Q")
+pack_grant = _GRANT.pack
+"""Pack a grant (`grants.py`), which may follow a heartbeat. Release 0.8 ignores it."""
+
+
+def unpack_grant(plain: bytes) -> int:
+    """Return the grant after a heartbeat. It is 0 if there is none, or only padding."""
+    return int.from_bytes(plain[BEAT_SIZE : BEAT_SIZE + _GRANT.size].ljust(_GRANT.size, b"\0"))
+
 
 def unpack_beat(plain: bytes) -> tuple[int, ...]:
     """Return the fields of a heartbeat. Node masks use bit id - 1, so that 64 nodes fit.

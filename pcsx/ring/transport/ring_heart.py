@@ -18,12 +18,14 @@ from pcsx.ring.transport.frames import (
     ReachReason,
     ToHeart,
 )
+from pcsx.ring.transport.grants import Grants
 from pcsx.ring.transport.handshakes import Handshakes
 from pcsx.ring.transport.heart_counters import HeartCounters
 from pcsx.ring.transport.heart_port import DeathNotice, HeartEffect, StoreDeathNotices
 from pcsx.ring.transport.heart_state import HeartState, report
 from pcsx.ring.transport.heartbeats import Heartbeats
 from pcsx.ring.transport.incoming import Incoming
+from pcsx.ring.transport.leaseholder import Leaseholder
 from pcsx.ring.transport.message_queue import MessageQueue
 from pcsx.ring.transport.peer_changes import PeerChanges
 from pcsx.ring.transport.peer_probes import PeerProbes
@@ -37,7 +39,8 @@ CLEANUP_INTERVAL_BEATS: Final = 16
 class RingHeart(HeartState):
     """The heart's state for one incarnation of the daemon in one cluster.
 
-    *gate* and *handshake_ids* outlive this object, and are reused if the node joins another ring.
+    *grants*, *leaseholder*, *gate* and *handshake_ids* outlive this object, and are reused if the
+    node joins another ring.
     """
 
     def __init__(
@@ -48,11 +51,13 @@ class RingHeart(HeartState):
         counters: HeartCounters,
         now_ms: int,
         *,
+        grants: Grants,
+        leaseholder: Leaseholder,
         gate: Gate,
         handshake_ids: Iterator[int],
         realtime: bool,
     ) -> None:
-        super().__init__(config, local, detector, counters, now_ms)
+        super().__init__(config, local, detector, counters, grants, leaseholder, now_ms)
         self.messages = MessageQueue(self)
         self.beats = Heartbeats(self, now_ms, realtime=realtime)
         self.changes = PeerChanges(self, handshake_ids)

@@ -13,7 +13,7 @@ from ..small import Decision, cluster, decided, primitive, started
 def fencing_cluster(names: str):  # type: ignore[no-untyped-def]
     work = working_set(names)
     work.options = replace(work.options, fencing_enabled=True)
-    work.fencing_available = True
+    work.has_fencing_hardware = True
     return work
 
 
@@ -41,7 +41,7 @@ def test_without_quorum_only_members_can_be_fenced() -> None:
 
 def test_without_a_device_nobody_can_be_fenced() -> None:
     work = fencing_cluster("a")
-    work.fencing_available = False
+    work.has_fencing_hardware = False
     assert not can_fence(work, work.nodes[0])
 
 
@@ -97,7 +97,7 @@ def test_lost_node_is_fenced_only_with_a_device_and_with_quorum_or_the_policy_ig
     for is_enabled, has_device, is_quorate, policy in product(*[(False, True)] * 3, QuorumPolicy):
         work = working_set("a")
         work.options = replace(work.options, fencing_enabled=is_enabled, no_quorum_policy=policy)
-        work.fencing_available = has_device
+        work.has_fencing_hardware = has_device
         work.quorate = is_quorate
         work.nodes[0].online = False
         may_act = is_quorate or policy is QuorumPolicy.IGNORE
@@ -118,7 +118,7 @@ def test_without_quorum_a_remote_node_is_fenced_only_if_no_lost_node_may_connect
 def test_guest_can_be_fenced_unless_it_may_run_on_a_lost_host_that_cannot() -> None:
     for hosts, has_device in product(("a", "a lost"), (False, True)):
         work = fencing_cluster("a lost guest")
-        work.fencing_available = has_device
+        work.has_fencing_hardware = has_device
         node_of(work, "lost").online = False
         add_connection(work, guest := node_of(work, "guest"), hosts=hosts, container="vm")
         assert can_fence(work, guest) == (has_device or hosts == "a")
@@ -170,9 +170,9 @@ def test_explanation_is_the_first_one_for_the_reason_that_was_kept() -> None:
 
 def test_fencing_stays_optional_while_the_node_cannot_be_fenced() -> None:
     work = fencing_cluster("a")
-    work.fencing_available = False
+    work.has_fencing_hardware = False
     action = fence_action(work, work.nodes[0], "off", required=True)
     flags = action.flags
     assert flags & OPTIONAL and action.meta["stonith_action"] == "off"
-    work.fencing_available = True
+    work.has_fencing_hardware = True
     assert fence_action(work, work.nodes[0], "off", required=True).flags == flags & ~OPTIONAL

@@ -16,15 +16,26 @@ def start(
     seed: int = 1,
     resources: str = SERVICE,
     previous: tuple[int, ...] = (),
+    has_filters: bool = False,
+    watchdog_ms: int = 10_000,
+    profile: str = "standard",
 ) -> Cluster:
     """Return an idle cluster that runs `db`. Its nodes' own watchdog timeout is 10 s.
 
-    The nodes in *previous* speak the protocol of the previous release.
+    The nodes in *previous* speak the protocol of the previous release. With *has_filters*, the
+    nodes can hold leases that the kernel enforces.
     """
     cluster = Cluster(
-        seed, count, resources=resources, properties=properties, options=options, watchdog_ms=10_000
+        seed,
+        count,
+        resources=resources,
+        properties=properties,
+        options=options,
+        watchdog_ms=watchdog_ms,
+        profile=profile,
     )
     cluster.judge.exclusive = {"db"}
+    cluster.leases.is_available = has_filters
     for id in previous:
         cluster.machines[id].features = PREVIOUS
 

@@ -94,6 +94,14 @@ FEATURES: Final = (
             needs=(("watchdog",), (*THREE_OR_MORE, "witness")),
             properties={"stonith-watchdog-timeout": "-1"},
             rewrite=lambda text: text.replace(xml.POWER, ""), recovery_ms=20_000),
+    # A lease covers no guest or container, and needs three voters and the default policy.
+    Feature("leases-only", share=0.2, group="fencing", needs=(("leases",),),
+            excludes=("guest", "remote", "bundle", "freeze", "demote", "witness", "upgrade",
+                      "last-man-standing", "allow-downscale", "options", *_NODE_REMOVALS),
+            rewrite=lambda text: text.replace(xml.POWER, ""), recovery_ms=20_000),
+    # A machine whose clock stands still keeps the rest of its lease.
+    Feature("leases", share=0.4, needs=(THREE_OR_MORE,), excludes=("stand",),
+            before_boot=set_up.provide_filters),
     Feature("watchdog", share=0.08, arguments={"watchdog_ms": 5000}, needs_power_on=True),
     Feature("discovered-watchdog", share=0.5, needs=(("watchdog-fencing",),),
             properties={"arm-watchdog": "hardware"}, before_boot=set_up.discover_watchdogs),

@@ -43,6 +43,10 @@ def report_power(scene: Scene) -> None:
     scene.cluster.switch.report({side: chance.choice(HABITS) for side in ("", "2")})
 
 
+def provide_filters(scene: Scene) -> None:
+    scene.cluster.leases.is_available = True
+
+
 def enable_forecasts(scene: Scene) -> None:
     scene.cluster.makes_forecasts = True
 

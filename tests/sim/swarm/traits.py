@@ -14,8 +14,10 @@ THREE_OR_MORE: Final = ("3-nodes", *FOUR_OR_MORE)
 TWO_OR_MORE: Final = ("2-nodes", *THREE_OR_MORE)
 DEVICE: Final = ("fence-device",)
 FENCING: Final = (*DEVICE, "sbd", "watchdog-fencing")
+SILENCING: Final = (*FENCING, "leases-only")
+"""With these, the services of a node whose daemon does not work are ended or silenced."""
 REMOTE_OR_GUEST: Final = ("remote", "guest")
-REQUIRED: Final = (("1-node", *TWO_OR_MORE), (*FENCING, "no-fencing"))
+REQUIRED: Final = (("1-node", *TWO_OR_MORE), (*SILENCING, "no-fencing"))
 """Every scenario has one trait of each of these."""
 
 
