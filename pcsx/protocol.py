@@ -7,7 +7,7 @@ Only the messages of process groups are not JSON: see `group_wire.py`.
 
 Each kind of request is one of the frozen dataclasses below, and its fields are the JSON keys. In
 the docstrings, *italics* are fields of the request, and `backticks` are keys of the response.
-The type of the response is in brackets after `Request`. Only mypy imports it.
+The type of the response is in brackets after `Request`. Only mypy reads it.
 """
 
 # Ruff does not see that the names in those brackets are types.
@@ -19,7 +19,7 @@ from annotationlib import type_repr
 from collections.abc import Callable, Mapping
 from dataclasses import asdict, fields
 from functools import cache
-from typing import TYPE_CHECKING, Any, ClassVar, Final, Generic, cast, dataclass_transform
+from typing import Any, ClassVar, Final, cast, dataclass_transform
 
 from pcsx.common.lean import dataclass
 from pcsx.errors import Failed, FailureCause

@@ -12,7 +12,7 @@ from typing import Any, Final, NamedTuple, cast
 
 from lxml import etree
 
-from pcsx.common.checksums import fast_checksum_of, matches_checksum
+from pcsx.common.checksums import checksum_of, matches_checksum
 from pcsx.common.lean import dataclass
 from pcsx.errors import Finding, Refused
 
@@ -215,7 +215,7 @@ class Cib:
     def digest(self) -> str:
         """Return a digest of the CIB, 32 hex digits. The order of attributes does not matter."""
         if self._digest is None:
-            self._digest = fast_checksum_of(self._canonical_pieces())
+            self._digest = checksum_of(self._canonical_pieces())
         return self._digest
 
     def has_digest(self, digest: str) -> bool:

@@ -13,9 +13,9 @@ reported as lost and then as new, so that programs on all nodes see the same cha
 import struct
 from collections.abc import Iterable
 from enum import IntEnum
+from hashlib import blake2b
 from typing import Final
 
-from pcsx.common.checksums import blake2_of
 from pcsx.common.lean import dataclass
 
 PART_MAX: Final = 512 << 10
@@ -69,7 +69,7 @@ class Configuration:
     def digest(self) -> bytes:
         """Return the identifier of this configuration in messages."""
         text = repr((self.epoch, self.coordinator, self.nodes, sorted(self.bridges)))
-        return blake2_of("blake2b", [text.encode()], 8)
+        return blake2b(text.encode(), digest_size=8, usedforsecurity=False).digest()
 
 
 @dataclass(frozen=True, slots=True)

@@ -17,7 +17,7 @@ from typing import Final, NamedTuple
 from lxml import etree
 
 from pcsx.cib.document import Cib
-from pcsx.common.checksums import fast_checksum_of
+from pcsx.common.checksums import checksum_of
 from pcsx.common.readiness_model import LossForecast
 from pcsx.pe.incremental.components import ResourcePartition
 from pcsx.readiness.competition import has_competing_services
@@ -116,7 +116,7 @@ class _Inputs:
                     self._owner_of[history] = owner
                     serialized[partition.root(owner)] += (node, etree.tostring(history))
 
-        checksum_by_root = {root: fast_checksum_of(parts) for root, parts in serialized.items()}
+        checksum_by_root = {root: checksum_of(parts) for root, parts in serialized.items()}
         # Without checksums, no service counts as unchanged.
         tops = set() if has_shared_constraint else {*self.owners.values()}
         self.checksums = {top: checksum_by_root[partition.root(top)] for top in tops}
@@ -124,7 +124,7 @@ class _Inputs:
         context = self._copy_without({*self.owners.values()})
         for name in [name for name in context.attrib if name not in ("have-quorum", "dc-uuid")]:
             del context.attrib[name]  # Ignore the version numbers and the time of the last change.
-        self.context = fast_checksum_of([etree.tostring(context)])
+        self.context = checksum_of([etree.tostring(context)])
 
     def without(self, services: set[str]) -> Cib:
         """Return the CIB without the top-level resources *services*."""

@@ -4,8 +4,6 @@ from collections.abc import Iterator, Sequence
 
 lazy from pcsx.common.status_model import Status, StatusPrimitive, StatusResource
 
-TYPE_CHECKING = False
-
 
 def stopped_resources(value: Status) -> list[str]:
     """Return the services that should be running and are not, even if they are about to start."""

@@ -3,8 +3,6 @@
 from collections.abc import Sequence
 lazy from typing import Final
 
-TYPE_CHECKING = False  # `pcsx status` would take almost twice as long with `typing`
-
 _NAMES_MAX: Final = 4
 
 

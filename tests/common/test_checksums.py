@@ -1,11 +1,9 @@
-"""Checksums are the same where Python has no BLAKE2 and no MD5 of its own, as on Red Hat."""
+"""Checksums work in FIPS mode, and those that earlier releases stored there are accepted."""
 
 import hashlib
 import os
 import subprocess
 import sys
-from contextlib import nullcontext
-from random import Random
 from unittest import mock
 
 import pytest
@@ -13,26 +11,13 @@ import pytest
 from pcsx.cib.changes.replica import Diverged, Replica, propose
 from pcsx.cib.document import Cib
 from pcsx.cib.new_cluster import first_document
-from pcsx.common import checksums
 from tests.rigs import RIGS
 
 DOCUMENT = first_document("web", "c" * 32, [("1", "n1")]).to_bytes()
 
 
-def python(*, has_blake2):
-    """Return a context in which this Python has BLAKE2, or not."""
-    if has_blake2:
-        return nullcontext()
-    return mock.patch.object(checksums, "_find_native", lambda _variant: None)
-
-
-@pytest.mark.parametrize(("variant", "size"), [("blake2s", 16), ("blake2s", 4), ("blake2b", 8)])
-def test_fallback_equals_pythons_blake2(variant, size):
-    for length in (0, 1, 63, 64, 65, 127, 128, 129, 256, 1000):
-        data = Random(length).randbytes(length)
-        with python(has_blake2=False):
-            digest = checksums.blake2_of(variant, [data[:7], data[7:]], size)
-        assert digest == getattr(hashlib, variant)(data, digest_size=size).digest()
+def sha256_of(pieces):
+    return hashlib.sha256(b"".join(pieces)).hexdigest()[:32]
 
 
 def judge_change(replica, name):
@@ -42,22 +27,21 @@ def judge_change(replica, name):
     )
 
 
-@pytest.mark.parametrize("leader_has_blake2", [True, False])
-def test_nodes_with_and_without_blake2_accept_each_others_changes(leader_has_blake2):
-    with python(has_blake2=leader_has_blake2):
+def test_changes_with_sha256_checksums_are_accepted():
+    with mock.patch("pcsx.cib.document.checksum_of", sha256_of):
         leader = Replica(Cib.from_bytes(DOCUMENT))
         snapshot = leader.snapshot()
         changes = []
         for name in ("a", "b"):
             changes.append(judge_change(leader, name))
             leader.apply(changes[-1])
-    with python(has_blake2=not leader_has_blake2):
-        follower = Replica(Cib.from_bytes(b"<cib/>"))
-        follower.restore(snapshot)
-        with pytest.raises(Diverged):
-            follower.apply(changes[1])
-        for change in changes:
-            follower.apply(change)
+
+    follower = Replica(Cib.from_bytes(b"<cib/>"))
+    follower.restore(snapshot)
+    with pytest.raises(Diverged):
+        follower.apply(changes[1])
+    for change in changes:
+        follower.apply(change)
     assert follower.cib.to_bytes() == leader.cib.to_bytes()
 
 

@@ -41,11 +41,11 @@ def test_upgraded_cluster_changes_its_suite_while_services_run(daemons: Releases
     assert "now uses the cipher suite fips" in daemons.must("cluster cipher set fips")
     assert daemons.services() == services
 
-    # From here on, each daemon that starts has neither X25519 nor ChaCha20 nor BLAKE2.
+    # From here on, each daemon that starts has neither X25519 nor ChaCha20 nor keyed BLAKE2.
     daemons.monkeypatch.syspath_prepend(RIGS / "fips")
     daemons.monkeypatch.setenv("PYTHONPATH", str(RIGS / "fips"))
     daemons.upgrade("n1")
-    for node in ("n1", "n2"):  # one node has BLAKE2 and one has not
+    for node in ("n1", "n2"):  # one node is in FIPS mode and one is not
         daemons.must(f"resource meta on-n1 edited-on={node}", node)
     daemons.upgrade("n2")
     daemons.upgrade_itself("n3")

@@ -15,12 +15,11 @@ DIRECTORY/agents, because a machine's `/run` is empty after a power cut. *on* se
 import os
 import signal
 import sys
+lazy from collections.abc import Mapping
 
 sys.path.append(os.path.dirname(os.path.abspath(__file__)))
-TYPE_CHECKING = False
+TYPE_CHECKING = False  # mypy knows the module beside this script only by its full name
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from pcsx.agents.bundled.fence_protocol import FenceAgent, FenceError
 else:
     from fence_protocol import FenceAgent, FenceError

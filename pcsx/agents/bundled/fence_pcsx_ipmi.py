@@ -7,16 +7,15 @@ the timeout.
 
 import os
 import sys
+lazy from collections.abc import Mapping
+lazy from typing import Any
 
 lazy from pyghmi.exceptions import PyghmiException
 lazy from pyghmi.ipmi.command import Command
 
 sys.path.append(os.path.dirname(os.path.abspath(__file__)))
-TYPE_CHECKING = False
+TYPE_CHECKING = False  # mypy knows the module beside this script only by its full name
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-    from typing import Any
-
     from pcsx.agents.bundled.fence_protocol import FenceAgent, FenceError, password_of, wait_at_most
 else:
     from fence_protocol import FenceAgent, FenceError, password_of, wait_at_most

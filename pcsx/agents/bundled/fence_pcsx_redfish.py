@@ -18,13 +18,12 @@ import time
 from email.utils import mktime_tz, parsedate_tz
 from http.client import HTTPException, HTTPMessage, HTTPSConnection
 from urllib.parse import urlsplit
+lazy from collections.abc import Mapping
+lazy from typing import Any
 
 sys.path.append(os.path.dirname(os.path.abspath(__file__)))
-TYPE_CHECKING = False
+TYPE_CHECKING = False  # mypy knows the module beside this script only by its full name
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-    from typing import Any
-
     from pcsx.agents.bundled.fence_protocol import (
         GOING_OFF,
         FenceAgent,

@@ -14,12 +14,12 @@ import os
 import signal
 import sys
 import time
+lazy from collections.abc import Callable, Mapping
 lazy from threading import Thread
+lazy from typing import NoReturn, Protocol
 
 TYPE_CHECKING = False  # importing it from `typing` would be slow
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-    from typing import NoReturn, Protocol
 
     class PowerSwitch(Protocol):
         """A fence device; a *plug* is its name for one machine."""

@@ -14,8 +14,6 @@ import time
 lazy from collections.abc import Mapping
 lazy from typing import Any, NoReturn
 
-TYPE_CHECKING = False
-
 METADATA = """<?xml version="1.0"?>
 <resource-agent name="http" version="1.0">
 <version>1.1</version>

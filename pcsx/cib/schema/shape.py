@@ -9,7 +9,7 @@ from lxml import etree
 
 from pcsx.cib.document import COMMENTS, Cib, canonical
 from pcsx.cib.schema.grammar import GRAMMAR, ROOT, Shape
-from pcsx.common.checksums import fast_checksum_of
+from pcsx.common.checksums import checksum_of
 from pcsx.errors import Finding
 lazy from pcsx.cib.validation.touched import ChangedElement
 
@@ -93,7 +93,7 @@ def _check_piece(element: etree._Element, path: str) -> Iterable[Finding]:
     """Check one child of a section. The result is cached: a change usually affects only one."""
     # The element comes from canonical text, so the fast `tostring` is canonical too.
     text = etree.tostring(element, with_tail=False)
-    key = (fast_checksum_of((text,)), path)
+    key = (checksum_of((text,)), path)
     findings = _PIECE_CACHE.get(key)
     if findings is None:
         if len(_PIECE_CACHE) >= PIECES_MAX:

@@ -4,11 +4,11 @@ These are Pacemaker's `pcmk_*` parameters, which are for the fencer and not for 
 """
 
 import sys
+from hashlib import blake2s
 
 from pcsx.cib.nodes.fence_delays import delay_base_ms, delay_max_ms
 from pcsx.cib.nodes.fence_reach import SEPARATORS, host_map
 from pcsx.cib.nodes.fencing import Device
-from pcsx.common.checksums import blake2_of
 from pcsx.values import parse_count
 
 
@@ -31,7 +31,8 @@ def drawn_delay_ms(device: Device, target: str, *, case: int, node: str) -> int:
     """
     base_ms = delay_base_ms(device, target)
     spread_ms = max(0, delay_max_ms(device, target) - base_ms)
-    digest = blake2_of("blake2s", [f"{node}\0{target}\0{case}".encode()], 4)
+    request = f"{node}\0{target}\0{case}".encode()
+    digest = blake2s(request, digest_size=4, usedforsecurity=False).digest()
     return base_ms + spread_ms * int.from_bytes(digest, "big") // (1 << 32)
 
 

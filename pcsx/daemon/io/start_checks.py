@@ -24,7 +24,7 @@ from pcsx.agents.names import AgentName
 from pcsx.agents.outcome import INSTALLED
 from pcsx.agents.types import Invocation, Outcome
 from pcsx.catalog.tables import ADDRESS_AGENTS, ADDRESS_MOVERS, COMMAND_AGENTS, SCHEDULED_AGENTS
-from pcsx.common.checksums import fast_checksum_of
+from pcsx.common.checksums import checksum_of
 from pcsx.common.locales import untranslated
 from pcsx.common.readiness_model import CheckSeverity, ConfigDigests, ServiceSetup, UsedPaths
 from pcsx.daemon.io.children import with_secrets
@@ -557,4 +557,4 @@ def _fingerprint_files(paths: Sequence[str]) -> str:
             states.append(f"{status.st_size} {status.st_mtime_ns} {status.st_mode};".encode())
         except OSError, ValueError:
             states.append(b";")
-    return fast_checksum_of(states)
+    return checksum_of(states)

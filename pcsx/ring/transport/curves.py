@@ -13,7 +13,6 @@ from typing import ClassVar, Final
 
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey, X25519PublicKey
-from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
 from pcsx.ring.cipher_suites import CipherSuite
 from pcsx.ring.transport.keyed_hashes import compute_mac
@@ -81,8 +80,7 @@ class X25519KeyPair(KeyPair):
 
     def __init__(self, private: bytes) -> None:
         self._private = X25519PrivateKey.from_private_bytes(private)
-        # public_bytes_raw() needs cryptography 40; Debian 12 has 38.
-        self.public = self._private.public_key().public_bytes(Encoding.Raw, PublicFormat.Raw)
+        self.public = self._private.public_key().public_bytes_raw()
 
     @classmethod
     def generate(cls, entropy: Callable[[int], bytes]) -> X25519KeyPair:
@@ -170,7 +168,9 @@ class P256KeyPair(KeyPair):
 
 
 def _encode_point(key: ec.EllipticCurvePublicKey) -> bytes:
-    return key.public_bytes(Encoding.X962, PublicFormat.UncompressedPoint)
+    """Return the uncompressed point (SEC 1, 2.3.3). The library's encoders would add a megabyte."""
+    point = key.public_numbers()
+    return b"\x04" + point.x.to_bytes(KEY_BYTES) + point.y.to_bytes(KEY_BYTES)
 
 
 def _decode_point(data: bytes) -> ec.EllipticCurvePublicKey:

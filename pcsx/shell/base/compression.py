@@ -7,22 +7,19 @@ import re
 from collections.abc import Iterator
 from importlib import import_module
 from typing import IO, Final
-lazy import shutil
-lazy import threading
+lazy from compression.zstd import ZstdError
 lazy from lzma import LZMAError
-lazy from subprocess import DEVNULL, PIPE, Popen
 lazy from zlib import error as zlib_error
 
 from pcsx.errors import Failed
 
 HEAD_BYTES: Final = 32 << 10
 """How much of a file is needed to recognise it. A mail's headers can be long."""
-_ZSTD: Final = "zstd"
 _MODULES: Final = {
     rb"BZh\d1AY&SY": "bz2",
     rb"\x1f\x8b": "gzip",
     rb"\xfd7zXZ": "lzma",
-    rb"\x28\xb5\x2f\xfd|\x50\x2a\x4d\x18": _ZSTD,  # pzstd begins with a frame that is skipped
+    rb"\x28\xb5\x2f\xfd|\x50\x2a\x4d\x18": "compression.zstd",  # pzstd begins with a skipped frame
 }
 _MAIL_START: Final = rb"From \S+ |[A-Za-z][\w-]*: "
 _MIME_HEADER: Final = rb"(?im)^content-(?:type|transfer-encoding):"
@@ -98,50 +95,10 @@ def decompressing(file: IO[bytes], name: str) -> Iterator[IO[bytes]]:
     try:
         head, file = peek(file)
         module = _module_for(head)
-        if module == _ZSTD:
-            with _running_zstd(file, name) as content:
-                yield content
-        else:
-            with import_module(module).open(file) if module else file as content:
-                yield content
-    except (OSError, EOFError, LZMAError, zlib_error) as error:
+        with import_module(module).open(file) if module else file as content:
+            yield content
+    except (OSError, EOFError, LZMAError, ZstdError, zlib_error) as error:
         raise Failed(f"{name} is damaged or incomplete ({error})") from error
-
-
-@contextlib.contextmanager
-def _running_zstd(file: IO[bytes], name: str) -> Iterator[IO[bytes]]:
-    """Yield the output of the program zstd for *file*. Python has a module for it only in 3.14."""
-    program = shutil.which(_ZSTD)
-    if program is None:
-        hint = "Install zstd, or ask for a file that is compressed with gzip or xz."
-        raise Failed(f"{name} is compressed with zstd, which is not installed", hint)
-
-    errors: list[Exception] = []
-
-    def feed(pipe: IO[bytes]) -> None:
-        try:
-            with contextlib.suppress(BrokenPipeError), pipe:
-                shutil.copyfileobj(file, pipe)
-        except Exception as error:  # an enclosing archive is damaged; this is raised again below
-            errors.append(error)
-
-    with Popen([program, "-dcq"], stdin=PIPE, stdout=PIPE, stderr=DEVNULL) as process:
-        assert process.stdin is not None and process.stdout is not None
-        feeder = threading.Thread(target=feed, args=(process.stdin,))
-        feeder.start()
-        try:
-            yield process.stdout
-            # The exit status counts only if the caller has read all of the output.
-            has_failed = not process.stdout.read(1) and process.wait() != 0
-        finally:
-            # The caller may have read only a part, and goes on to read what follows *file*.
-            process.kill()
-            feeder.join()
-
-    if errors:
-        raise errors[0]
-    if has_failed:
-        raise EOFError("zstd cannot decompress it")
 
 
 def decompressed(data: bytes, name: str, size_max: int) -> bytes:

@@ -9,8 +9,6 @@ lazy from typing import Final
 lazy from pcsx.errors import FindingJson
 lazy from pcsx.shell.base.envelope_model import Envelope
 
-TYPE_CHECKING = False
-
 SCHEMA: Final = "pcsx-result/1"
 
 

@@ -13,8 +13,6 @@ lazy from xml.parsers import expat
 
 lazy from pcsx.tools.local.launcher import answered
 
-TYPE_CHECKING = False
-
 _TRUE: Final = ("true", "yes", "on", "y", "1")
 _METADATA_VARIABLE: Final = "PCSX_AGENT_METADATA"
 

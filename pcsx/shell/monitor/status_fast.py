@@ -16,8 +16,6 @@ lazy from pcsx.shell.base.envelope import add_result, new_envelope
 lazy from pcsx.shell.output.status import failed_units, is_brief, screen, signs, status_lines
 lazy from pcsx.tools.local.launcher import answered
 
-TYPE_CHECKING = False
-
 _FLAGS: Final = ("--json", "--full", "--hide-inactive")
 _COPIES: Final = ("PCSX_SHADOW", "CIB_shadow", "CIB_file")
 """The environment variables of `sources/shadows.py`, which is too slow to import.

@@ -8,8 +8,6 @@ from collections.abc import Iterator
 
 lazy from pcsx.common.readiness_model import NodeRating, Readiness
 
-TYPE_CHECKING = False
-
 
 def hint_lines(readiness: Readiness, *, has_problems: bool) -> Iterator[str]:
     """Yield setup advice for a new cluster, or else the reason why failover is unverified."""

@@ -5,8 +5,6 @@ from collections.abc import Iterator, Sequence
 lazy from pcsx.common.status_model import BackupStatus, JobStatus, ServiceDetails
 lazy from pcsx.text.job_texts import describe_run, format_time
 
-TYPE_CHECKING = False
-
 
 def service_lines(services: Sequence[ServiceDetails]) -> list[str]:
     """Return a line for each service, and two for each of its jobs."""

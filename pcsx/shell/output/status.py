@@ -28,8 +28,6 @@ lazy from pcsx.common.status_model import (
     StatusTicket,
 )
 
-TYPE_CHECKING = False
-
 PROBLEMS_MAX: Final = 10
 """The maximum number of problems in the short form; `--full` shows all."""
 HEALTH_MAX: Final = 6

@@ -1,7 +1,7 @@
 """The web UI's self-signed TLS certificate, which users verify by its fingerprint."""
 
 import ssl
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Final
 
@@ -39,11 +39,7 @@ def server_context(directory: Path, name: str, now: datetime) -> tuple[ssl.SSLCo
 
 def _expires_soon(pem: bytes, now: datetime) -> bool:
     certificate = x509.load_pem_x509_certificate(pem)
-    if hasattr(certificate, "not_valid_after_utc"):  # since cryptography 42
-        end: datetime = certificate.not_valid_after_utc
-    else:
-        end = certificate.not_valid_after.replace(tzinfo=UTC)
-    return end - now < timedelta(days=RENEW_DAYS)
+    return certificate.not_valid_after_utc - now < timedelta(days=RENEW_DAYS)
 
 
 def write_private(file: Path, data: bytes) -> None:

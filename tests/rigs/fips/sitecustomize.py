@@ -1,6 +1,6 @@
-"""Makes a Python refuse what Red Hat's refuses in FIPS mode. Put this folder on PYTHONPATH.
+"""Makes a Python refuse what is not approved in FIPS mode. Put this folder on PYTHONPATH.
 
-Debian's Python keeps its own BLAKE2 and MD5 under OpenSSL's FIPS provider, so it hides their use.
+Python keeps its own BLAKE2 and MD5 under OpenSSL's FIPS provider, so it hides their use.
 """
 
 import hashlib
@@ -8,7 +8,6 @@ import hmac
 import sys
 from importlib.machinery import PathFinder
 
-_md5 = hashlib.md5
 _hmac_digest = hmac.digest
 _hmac_init = hmac.HMAC.__init__
 
@@ -17,22 +16,22 @@ def _refuse(*_arguments, **_options):
     raise ValueError("[digital envelope routines] unsupported")
 
 
-def _openssl_blake2(data=b"", *, usedforsecurity=True):
-    """Take no key, size or personalisation, like OpenSSL's BLAKE2."""
-    _refuse()
+def _only_for_checksums(constructor):
+    def construct(*arguments, usedforsecurity=True, **options):
+        if usedforsecurity:
+            _refuse()
+        return constructor(*arguments, usedforsecurity=False, **options)
 
-
-def _guarded_md5(data=b"", *, usedforsecurity=True):
-    return _refuse() if usedforsecurity else _md5(data, usedforsecurity=False)
+    return construct
 
 
 def _check_key(key):
     return key if len(key) >= 14 else _refuse()
 
 
-sys.modules.update(dict.fromkeys(["_md5", "_blake2"]))
-hashlib.blake2s = hashlib.blake2b = _openssl_blake2
-hashlib.md5 = _guarded_md5
+hashlib.blake2s = _only_for_checksums(hashlib.blake2s)
+hashlib.blake2b = _only_for_checksums(hashlib.blake2b)
+hashlib.md5 = _only_for_checksums(hashlib.md5)
 hmac.digest = lambda key, *rest: _hmac_digest(_check_key(key), *rest)
 hmac.HMAC.__init__ = lambda self, key, *rest, **more: _hmac_init(
     self, _check_key(key), *rest, **more

@@ -3,10 +3,9 @@
 import gzip
 import io
 import lzma
-import shutil
-import subprocess
 import tarfile
 import zipfile
+from compression import zstd
 from email.message import EmailMessage
 
 import pytest
@@ -99,17 +98,13 @@ def test_report_is_found(shell, name):
     assert "n3 must not fail" in ran.out and "Warning" not in ran.err
 
 
-@pytest.mark.skipif(not shutil.which("zstd"), reason="zstd is not installed")
-def test_zstd_is_read_with_its_program(shell):
-    data = subprocess.run(["zstd", "-c"], input=tar(SOS), capture_output=True, check=True).stdout
+@pytest.mark.parametrize("skipped_frame", [b"", b"\x50\x2a\x4d\x18\x04\0\0\0size"])
+def test_zstd_is_read(shell, skipped_frame):
+    data = skipped_frame + zstd.compress(tar(SOS))
     assert "n3 must not fail" in check(shell, data).out
     assert "n3 must not fail" in check(shell, tar({"sos.tar.zst": data, "later": b""})).out
     assert "damaged" in check(shell, data[:-30]).err
-
-
-def test_zstd_is_named_without_its_program(shell, monkeypatch):
-    monkeypatch.setattr("shutil.which", lambda *_: None)
-    assert "zstd, which is not installed" in check(shell, b"\x28\xb5\x2f\xfd" + bytes(20)).err
+    assert "damaged" in check(shell, data[:4] + bytes(range(255, 0, -1))).err
 
 
 def test_damaged_inner_archive_is_skipped(shell):
