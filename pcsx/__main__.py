@@ -18,12 +18,14 @@ lazy from pcsx.shell.completion.ids import main as complete_ids
 lazy from pcsx.shell.completion.params import main as complete_params
 lazy from pcsx.shell.foreign.pcs_version import pcs_version
 lazy from pcsx.shell.monitor.status_fast import main as fast_status
-lazy from pcsx.system.imports import discard_annotations
+lazy from pcsx.system.imports import defer_imports, discard_annotations
 lazy from pcsx.tool_main import main as run_tool
 lazy from pcsx.tools.table import TOOLS
 
 GC_THRESHOLD = 100_000
 """Allocations between garbage collections. Python's default of 700 slows startup by a tenth."""
+LONG_RUNNING = ("daemon", "witness", "sbd-reader", "corosync", "lock", "sam")
+"""The commands that must not pause for an import or for a long garbage collection."""
 
 
 def program() -> None:
@@ -32,6 +34,7 @@ def program() -> None:
     Interpreter shutdown takes a tenth of a short command's time, so it is skipped unless a thread
     or an event loop needs it.
     """
+    _tune_interpreter()
     status = main()
     threads = sys.modules.get("threading")
     if "asyncio" in sys.modules or (threads is not None and threads.active_count() > 1):
@@ -42,6 +45,19 @@ def program() -> None:
     except OSError, ValueError:  # let the normal shutdown report the error
         sys.exit(status)
     os._exit(status)
+
+
+def _find_command() -> str:
+    return next((word for word in sys.argv[1:] if word[:1] != "-"), "")
+
+
+def _tune_interpreter() -> None:
+    """Have a daemon save memory, and any other command save time."""
+    if _find_command() in LONG_RUNNING:
+        discard_annotations()
+    elif sys.argv[1:] not in (["--version"], ["-V"]):
+        defer_imports()
+        gc.set_threshold(GC_THRESHOLD)
 
 
 def main() -> int:
@@ -66,26 +82,23 @@ def dispatch() -> int:
         print(f"pcsx {__version__}")
         return 0
 
+    if is_pcsx and sys.argv[1:2] == ["daemon"]:  # which has no use for the shell
+        return run_daemon(sys.argv[2:])
+    if sys.argv[1:] == ["sbd-reader"]:  # the program of pcsx-sbd.service
+        return run_sbd_reader()
+
     if sys.argv[1:3] == ["completion", "ids"]:
         return complete_ids(sys.argv[3:])
     is_completing = sys.argv[1:3] == ["completion", "reply"]
     if is_completing and (status := complete_params(sys.argv[3:])) is not None:
         return status
 
-    if is_pcsx and sys.argv[1:2] == ["daemon"]:  # which has no use for the shell
-        discard_annotations()
-        return run_daemon(sys.argv[2:])
-    if sys.argv[1:] == ["sbd-reader"]:  # the program of pcsx-sbd.service
-        return run_sbd_reader()
-
-    command = next((command for command in sys.argv[1:] if command[:1] != "-"), "")
+    command = _find_command()
     if name == "pcs" and "status" in sys.argv and (status := pcs_status(sys.argv[1:])) is not None:
         return status
     if is_pcsx and command == "status" and (status := fast_status(sys.argv[1:])) is not None:
         return status
 
-    if command != "daemon":  # the daemon needs short collection pauses
-        gc.set_threshold(GC_THRESHOLD)
     if not is_pcsx and name in TOOLS:
         return run_tool(name, sys.argv[1:])
 

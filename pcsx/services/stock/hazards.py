@@ -14,7 +14,7 @@ from pcsx.cib.document import Cib
 from pcsx.cib.edit.read import agent_of, every_parameter
 lazy from pcsx.cib.resources.duplicable import duplicable_resources
 
-_STATEFUL_PROGRAM: Final = re.compile(
+_STATEFUL_PROGRAM: Final = (
     rf"({STATEFUL_TYPES}|mariadbd|postgres|valkey|mosquitto|gitea|forgejo|vaultwarden|grafana"
     r"|influxdb?|prometheus$|couchdb|elasticsearch|opensearch|jenkins|dovecot)([-@.].*)?"
 )
@@ -27,7 +27,7 @@ def find_hazards(cib: Cib) -> Iterator[tuple[str, str]]:
 
     for id in sorted(duplicable_resources(cib)):
         program = _program_of(cib, id)
-        if _STATEFUL_PROGRAM.fullmatch(program) and not _is_data_dispensable(cib, id):
+        if re.fullmatch(_STATEFUL_PROGRAM, program) and not _is_data_dispensable(cib, id):
             text = (
                 f"{id} runs {program}, which keeps data on its node. With requires=nothing, two "
                 "copies accept writes during a network split, and those of one copy are then lost. "

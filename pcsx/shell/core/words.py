@@ -6,6 +6,7 @@ may appear before, between or after the arguments, `--` ends the options, and a 
 an argument. Each command interprets its own positional arguments ("words").
 """
 
+import os
 import re
 from collections.abc import Callable, Iterator, Mapping, MutableMapping, Sequence
 from functools import cached_property
@@ -13,7 +14,6 @@ from importlib import import_module
 from threading import RLock
 from types import ModuleType
 from typing import Any, Final
-lazy from pkgutil import iter_modules
 
 import click
 
@@ -304,6 +304,7 @@ class WordsCommand(click.Command):
 type VerbBody = Callable[["Run", list[str]], None]
 
 
+_MODULE_FILE: Final = re.compile(r"[a-z]\w*\.py")
 _TAKES_EMPTY: Final = re.compile(r"(?<![=\w])(TEXT|VALUE|ARGUMENT)\b(?!=)")
 """Arguments that may be empty. Others may not: an empty name often means "all" or "this node"."""
 
@@ -437,7 +438,6 @@ class LazyCommands(MutableMapping[str, click.Command]):
         self._import_lock = RLock()
         """The prompt completes in a second thread, and each module must register only once."""
         self.package = ""
-        self.index: Mapping[str, str] = {}
 
     def register(self, module: ModuleType, *sublevels: CommandGroup) -> None:
         """Have *module* add its commands, if it has any and has not added them yet."""
@@ -445,21 +445,25 @@ class LazyCommands(MutableMapping[str, click.Command]):
             self._registered.add(module)
             module.register(self._level, *sublevels)
 
+    def _list_modules(self) -> list[str]:
+        if not self.package:
+            return []
+        directories = import_module(self.package).__path__
+        files = [file for directory in directories for file in os.listdir(directory)]
+        return sorted(file.removesuffix(".py") for file in files if _MODULE_FILE.fullmatch(file))
+
     def _load_all(self) -> None:
-        if package := self.package:
-            files = [f".{file.name}" for file in iter_modules(import_module(package).__path__)]
-            for module in (*self.index, *files):
-                self.register(import_module(module, package))
-            self.package = ""
-            self.index = {}
+        for module in self._list_modules():
+            self.register(import_module(f"{self.package}.{module}"))
+        self.package = ""
 
     def __getitem__(self, name: str) -> click.Command:
         with self._import_lock:
-            for module, names in self.index.items():
-                if name not in self._loaded and name in names.split():
-                    self.register(import_module(module, self.package))
-            if name not in self._loaded:
-                self._load_all()
+            # A command is usually in the module of its name, and then no other is imported.
+            for module in sorted(self._list_modules(), key=lambda module: module != name):
+                if name in self._loaded:
+                    break
+                self.register(import_module(f"{self.package}.{module}"))
             return self._loaded[name]
 
     def __setitem__(self, name: str, command: click.Command) -> None:
@@ -501,14 +505,9 @@ class CommandGroup(WordsCommand, click.Group):
         self._lazy = LazyCommands(self)
         self.commands = self._lazy
 
-    def add_package(self, package: str, index: Mapping[str, str]) -> None:
-        """Add the commands of each module in *package* that has a function `register`.
-
-        *index* lists commands by relative module name. For a command that it lists, only that
-        module is imported, which makes the command start faster.
-        """
+    def add_package(self, package: str) -> None:
+        """Add the commands of each module in *package* that has a function `register`."""
         self._lazy.package = package
-        self._lazy.index = index
 
     def add_module(self, module: ModuleType, *sublevels: CommandGroup) -> None:
         """Add the commands of *module* now; its function `register` also gets *sublevels*."""

@@ -7,7 +7,6 @@ from pathlib import Path
 import pytest
 
 from pcsx.shell.commands import resource
-from pcsx.shell.commands.resource.level import MODULES
 from pcsx.shell.core.words import CommandGroup
 from tests.shell.support import Shell, shell
 
@@ -19,7 +18,7 @@ def new_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
     page = (Path(__file__).parents[3] / "ARCHITECTURE.md").read_text()
     (tmp_path / "pin.py").write_text(re.search(r"(?s)```python\n(.*?)```", page)[1])
     level = CommandGroup("resource", "", default="status")
-    level.add_package(resource.__name__, MODULES)
+    level.add_package(resource.__name__)
     monkeypatch.setattr(resource, "__path__", [*resource.__path__, str(tmp_path)])
     monkeypatch.setattr(resource, "command", level)
     yield
@@ -43,5 +42,5 @@ def test_new_command_has_help(shell: Shell):
 
 
 def test_other_commands_do_not_know_the_new_option_or_load_its_file(shell: Shell):
-    assert "--soft not recognized" in shell("resource enable a --soft").err
+    assert "--soft not recognized" in shell("resource create a --soft").err
     assert f"{resource.__name__}.pin" not in sys.modules

@@ -1,13 +1,11 @@
 """Parsing options and arguments: where they may appear, and the errors for invalid ones."""
 
-lazy from importlib import import_module
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from pcsx.errors import PcsxError
-from pcsx.shell.core.words import TABLE, CommandGroup, split, split_leading
+from pcsx.shell.core.words import TABLE, split, split_leading
 
 WORD = st.text("abc=%.:1", min_size=1, max_size=6)
 
@@ -62,12 +60,3 @@ def test_leading_options_end_at_the_first_word() -> None:
         {"f": "x", "force": True},
         ["a", "--json"],
     )
-
-
-@pytest.mark.parametrize("noun", ["resource", "stonith", "constraint"])
-def test_lazy_module_registers_its_indexed_commands(noun: str) -> None:
-    module = import_module(f"pcsx.shell.commands.{noun}.level")
-    for path, words in module.MODULES.items():
-        level = CommandGroup("x", "x")
-        import_module(path, module.__package__).register(level)
-        assert set(words.split()) <= set(level.commands), path

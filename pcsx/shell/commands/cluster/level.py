@@ -91,7 +91,7 @@ for _name, (_intent, _usage, _options, _text) in LIVE.items():
         _make_live_command(_name, _text)
     )
 
-command.add_package(str(__package__), {".takeover": "import", ".from_pacemaker": "takeover"})
+command.add_package(str(__package__))
 for _module in (setup, document, config, remotes, force_new, cipher):
     command.add_module(_module)
 command.add_module(members, remotes.NODE)

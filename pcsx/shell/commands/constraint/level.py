@@ -1,7 +1,5 @@
 """The `constraint` command group. Its subcommands are in the other modules of this package."""
 
-from typing import Final
-
 from pcsx.change.intent import Intent
 from pcsx.shell.core.words import CommandGroup
 
@@ -17,13 +15,4 @@ command = CommandGroup(
     intent=Intent.CONFIG | Intent.MOVES,
 )
 
-MODULES: Final = {
-    ".location": "location",
-    ".order": "order",
-    ".colocation": "colocation",
-    ".ticket": "ticket",
-    ".general": "config show list delete remove ref rule",
-}
-"""An optional index of the subcommands in each module, so that only one has to be imported."""
-
-command.add_package(str(__package__), MODULES)
+command.add_package(str(__package__))

@@ -1,7 +1,5 @@
 """The `stonith` command group. Some of its subcommands are shared with `resource`."""
 
-from typing import Final
-
 from pcsx.shell.core.words import CommandGroup
 
 command = CommandGroup(
@@ -16,19 +14,4 @@ command = CommandGroup(
     default="status",
 )
 
-MODULES: Final = {
-    ".devices": "create update config show status list describe",
-    ".levels": "level",
-    ".fencing": "fence confirm history",
-    ".testing": "test verify",
-    ".sbd": "sbd",
-    ".watchdog": "watchdog",
-    ".scsi": "update-scsi-devices",
-    "..resource.describing": "description secret",
-    ".shared": "failcount delete remove meta enable disable cleanup refresh",
-    "..resource.operations": "op",
-    "..resource.defaults": "defaults",
-}
-"""An optional index of the subcommands in each module, so that only one has to be imported."""
-
-command.add_package(str(__package__), MODULES)
+command.add_package(str(__package__))

@@ -1,12 +1,23 @@
 """Subcommands of `stonith` that do the same for fence devices as those of `resource`."""
 
 from pcsx.change.intent import Intent
-from pcsx.shell.commands.resource import create, history, state, update
+from pcsx.shell.commands.resource import (
+    create,
+    defaults,
+    describing,
+    history,
+    operations,
+    state,
+    update,
+)
 from pcsx.shell.core.words import CommandGroup
 
 
 def register(level: CommandGroup) -> None:
     """Add this module's subcommands to the command group *level*."""
+    for module in (describing, operations, defaults):
+        level.add_module(module)
+
     history.register_failcount(level)
     level.verb("delete", "remove", usage="ID...", intent=Intent.CONFIG | Intent.DELETES)(
         create.delete

@@ -1,7 +1,5 @@
 """The `postgresql` command group. Its subcommands are in the other modules of this package."""
 
-from typing import Final
-
 from pcsx.shell.core.words import CommandGroup
 
 command = CommandGroup(
@@ -18,14 +16,4 @@ command = CommandGroup(
     default="status",
 )
 
-MODULES: Final = {
-    ".status": "status",
-    ".show": "show",
-    ".set": "set",
-    ".hba": "hba",
-    ".restart": "restart",
-    ".recovery": "promote rejoin reinit",
-}
-"""An optional index of the subcommands in each module, so that only one has to be imported."""
-
-command.add_package(str(__package__), MODULES)
+command.add_package(str(__package__))

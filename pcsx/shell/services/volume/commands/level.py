@@ -1,7 +1,5 @@
 """The `volume` command group. Its subcommands are in the other modules of this package."""
 
-from typing import Final
-
 from pcsx.shell.core.words import CommandGroup
 
 command = CommandGroup(
@@ -17,12 +15,4 @@ command = CommandGroup(
     default="status",
 )
 
-MODULES: Final = {
-    ".status": "status",
-    ".copies": "grow relocate rebuild promote",
-    ".verify": "verify",
-    ".release": "release",
-}
-"""An optional index of the subcommands in each module, so that only one has to be imported."""
-
-command.add_package(str(__package__), MODULES)
+command.add_package(str(__package__))
