@@ -159,6 +159,7 @@ def test_a_command_on_a_file_loads_no_engine_and_no_network(
     start = (
         "import sys, pcsx.__main__ as m\n"
         f"sys.argv = ['pcsx', '-f', {str(file)!r}, *{words.split()!r}]\n"
+        "m._tune_interpreter()\n"
         "assert m.main() == 0"
     )
     _loads_none_of(start, "pcsx.daemon")  # the first call runs the agent for its metadata

@@ -5,7 +5,7 @@ import functools
 from collections.abc import Iterator
 from importlib import import_module
 from itertools import pairwise
-from types import CodeType, FunctionType, ModuleType
+from types import CodeType, FunctionType, LazyImportType, ModuleType
 
 import click
 import pytest
@@ -58,6 +58,8 @@ def named_in(code: CodeType, known: dict[str, object]) -> Iterator[object]:
                 found = import_module(f"{module.__name__}.{step.argval}")
         elif step.opname == "LOAD_GLOBAL":
             found = known.get(step.argval)
+            if type(found) is LazyImportType:
+                found = found.resolve()
         if isinstance(found, dict):
             yield from found.values()
         elif isinstance(found, ModuleType):
