@@ -491,7 +491,7 @@ class CheckReadiness(Request["StartReport"], do="check-readiness"):
     """Check whether *node* (empty: this one) could start the services that it may take over.
 
     *cib* is a configuration as XML. If it is empty, the committed one is checked, and the result
-    updates the failover readiness. `decode_start_report` adds the keys that older nodes lack.
+    updates the failover readiness.
     *resources* selects primitives of *cib* for a precheck.
     """
 
@@ -570,7 +570,7 @@ class Transitions(Request[dict[str, Any]], do="transitions", only_reads=True):
 
     number: int = 0
     reads_json: bool = False
-    """Whether the client reads the transition in `result`, which a 0.7.0 client does not."""
+    """Only a 0.8.0 daemon reads this. Without it, that one advises an upgrade."""
 
 
 # --- membership: docs/internals/ring.md, section 8 ------------------------------------------------

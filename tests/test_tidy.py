@@ -46,7 +46,7 @@ LAUNCHERS = {
 }
 """Scripts that load the code of a service or of SBD by name.
 
-They cannot move to a higher layer, because a 0.7.0 daemon runs them by path after an upgrade.
+They cannot move to a higher layer, because a 0.8.0 daemon runs them by path after an upgrade.
 """
 IMPORTED_BY_NAME = re.compile(r"""import_module\(f?"(pcsx\.\w+)""")
 

@@ -22,7 +22,7 @@ from pcsx.text.typed_json import decode
 REVISIONS_MAX: Final = 10
 _FORMAT: Final = 1
 _BYTES_MAX: Final = 48_000
-"""Release 0.7.0 passes the attribute to agents, in a variable that Linux limits to 128 KiB."""
+"""The revisions are a part of the configuration, which every change has to handle."""
 
 
 class RevisionTrial(TypedDict):

@@ -61,8 +61,8 @@ class VolumeState(TypedDict):
     resync_percent: int | None
     """How much of the data the copy that is being resynchronized has. Null without a resync."""
     is_encrypted: bool
-    verify_percent: NotRequired[int | None]
-    """How far a verification has come. Release 0.7 cannot verify, and leaves this out."""
+    verify_percent: int | None
+    """How far a verification has come. Null without one."""
 
 
 class ReplicaState(TypedDict, total=False):

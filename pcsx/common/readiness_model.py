@@ -1,7 +1,7 @@
 """The inputs and the output of failover readiness.
 
 All of them are JSON that released versions read, so a key can be added, but never changed or
-dropped. `decoding` fills in the keys that older releases lack.
+dropped. A key that the last release lacks must be `NotRequired`.
 
 The members publish `StartReport`, `OwnFaults` and `TargetEvidence`, and the DC `ForecastReport`.
 `ReadinessFacts` combines them, and `verdict` turns that into `Readiness`. A *service* is a
@@ -23,13 +23,13 @@ CheckSeverity = Literal["unchecked", "excused", "late", "failed", "fatal"]
 class ServiceSetup(TypedDict):
     """How a resource is set up on one node, for the comparison with the other nodes."""
 
-    checksum: str
-    changed_s: int
-    """These two are empty and 0 since 0.7, which has `ConfigDigests`. 0.6 requires the keys."""
+    checksum: NotRequired[str]
+    changed_s: NotRequired[int]
+    """These two are empty and 0, and nothing reads them. 0.8.0 requires the keys."""
     defects: list[str]
     """A sentence for each problem that would keep the running service from working."""
-    defect_codes: NotRequired[list[str]]
-    """The kind of each defect and a checksum of its path, which the nodes compare; since 0.8."""
+    defect_codes: list[str]
+    """The kind of each defect and a checksum of its path, which the nodes compare."""
 
 
 class SourceDigest(NamedTuple):
@@ -152,21 +152,19 @@ class StartReport(TypedDict):
     alerts: dict[str, str]
     """Why the node could not send an alert, by alert id."""
     used: NotRequired[dict[str, UsedPaths]]
-    """Since 0.5."""
     configs: NotRequired[dict[str, ConfigDigests]]
-    """Since 0.7."""
     disconnected: NotRequired[dict[str, str]]
-    """The interface of each virtual IP that is running on the node without a carrier; since 0.5."""
+    """The interface of each virtual IP that is running on the node without a carrier."""
     everywhere: NotRequired[list[str]]
     """In a precheck, the resources whose fault would move with them to any other node."""
     local_data: NotRequired[dict[str, list[str]]]
-    """The directories in which each program keeps data that would not follow it; since 0.7."""
+    """The directories in which each program keeps data that would not follow it."""
     watched_data: NotRequired[list[str]]
-    """The applications that their `local_data` holds on this node, if they have any; since 0.8."""
+    """The applications that their `local_data` holds on this node, if they have any."""
     endpoints: NotRequired[dict[str, Endpoint]]
-    """Where clients would reach the services, by virtual IP; since 0.7."""
+    """Where clients would reach the services, by virtual IP."""
     causes: NotRequired[dict[str, str]]
-    """The code of a fault whose agent has given one (`health.CAUSE_PREFIX`); since 0.8."""
+    """The code of a fault whose agent has given one (`health.CAUSE_PREFIX`)."""
 
 
 class FaultyLink(NamedTuple):
@@ -297,11 +295,11 @@ class LossForecast(TypedDict):
     idle_details: dict[str, tuple[StopCode, str]]
     """The `code` and `brief` of each of those reasons (`pe.hints.StopReason`), since 0.5."""
     stopped: dict[str, Stoppage]
-    """The services that should be running, but are down or have no primary; since 0.5."""
+    """The services that should be running, but are down or have no primary."""
     barred: list[BarredStandby]
-    """The standbys that `takeovers` leaves out because of a fault; since 0.5."""
+    """The standbys that `takeovers` leaves out because of a fault."""
     retried: list[BarredStandby]
-    """Those of them that an early retry would try again; since 0.8."""
+    """Those of them that an early retry would try again."""
     skips_faults: bool
     """Whether every choice of a standby skips those on which a start is known to fail."""
     failed_devices: list[str]
@@ -367,7 +365,7 @@ class ReadinessFacts(TypedDict):
     health_fields: dict[str, dict[str, HealthFields]]
     """The typed form of those messages, if their agents report one."""
     replicas: dict[str, dict[str, ReplicaState]]
-    """The state of each instance of a replicated service, by resource and node; since 0.5."""
+    """The state of each instance of a replicated service, by resource and node."""
     failed_moves: dict[str, list[str]]
     """The services that failed on each node during a drill."""
     extra_copies: list[UncontrolledCopy]
@@ -377,9 +375,9 @@ class ReadinessFacts(TypedDict):
     has_services: bool
     lacks_fence_device: bool
     held: list[str]
-    """The resources that the ownership record keeps from starting elsewhere; since 0.7."""
+    """The resources that the ownership record keeps from starting elsewhere."""
     reachability: dict[str, AddressReach]
-    """By virtual IP; since 0.7."""
+    """By virtual IP."""
 
 
 class NodeRating(Rating):

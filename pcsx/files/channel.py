@@ -84,7 +84,7 @@ class Channel:
         self._write(GREETING)
         challenge = self._read(_HANDSHAKE_BYTES_MAX)
         if len(challenge) != CHALLENGE_BYTES:
-            raise ConnectionLost(f"{self.peer} has no file service; it may run an older pcsx")
+            raise ConnectionLost(f"{self.peer} has not answered as a file service")
         self._shake_hands(make_key(challenge), is_caller=True)
 
     def open_as_service(self, make_key: KeyMaker) -> None:

@@ -1,8 +1,7 @@
 """Compare how a service is set up on each node, to detect configuration drift.
 
 Configuration files follow their service (`file_service/follow/`). This compares what cannot:
-images, document roots, packaged files, and all files while a node runs release 0.7. The input is
-each node's readiness report, by node name.
+images, document roots and packaged files. The input is each node's readiness report, by node name.
 """
 
 import shlex
@@ -74,15 +73,9 @@ def find_defects(reports: Mapping[str, StartReport]) -> Iterator[tuple[str, str,
             by_resource.setdefault(resource, {})[node] = setup
 
     for resource, setups in by_resource.items():
-        # A 0.7.0 node sends only the sentences.
-        has_codes = all("defect_codes" in setup for setup in setups.values())
-        keys = {
-            node: setup["defect_codes"] if has_codes else setup["defects"]
-            for node, setup in setups.items()
-        }
         for node, setup in setups.items():
-            for key, text in zip(keys[node], setup["defects"], strict=False):
-                if any(key not in others for others in keys.values()):
+            for code, text in zip(setup["defect_codes"], setup["defects"], strict=False):
+                if any(code not in other["defect_codes"] for other in setups.values()):
                     yield resource, node, text
 
 

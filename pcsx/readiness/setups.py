@@ -17,8 +17,12 @@ from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import device_tag
 from pcsx.readiness.machine.servers import ServerConfig
 from pcsx.readiness.start_checks import StartCheck
-from pcsx.text.released_texts import SETUP_DEFECTS
 
+_DEFECT_TEXTS: Final = {
+    "program": "its health check program {path} is missing or not executable",
+    "root": "the document root {path} is missing",
+    "certificate": "the certificate {path} has expired",
+}
 _DEFECTS_MAX: Final = 10
 _INTERPRETER: Final = re.compile(r"(ba|da|k|z)?sh|python[\d.]*|perl|ruby|php")
 _VOLATILE_PARAMETER: Final = re.compile(r"pid|log|state|lock|sock|tmp|run_?dir")
@@ -64,7 +68,7 @@ def describe_setup(
     return {
         "checksum": "",
         "changed_s": 0,
-        "defects": [SETUP_DEFECTS[kind].format(path=path) for kind, path in defects],
+        "defects": [_DEFECT_TEXTS[kind].format(path=path) for kind, path in defects],
         "defect_codes": [f"{kind}:{checksum_of([os.fsencode(path)])}" for kind, path in defects],
     }
 

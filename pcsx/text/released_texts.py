@@ -1,4 +1,4 @@
-"""The sentences that releases have stored, and those from which 0.7.0 derives facts.
+"""The sentences that releases have stored.
 
 They are compared letter by letter, so **a wording here must never change**. New facts get a code or
 a field instead of an entry here.
@@ -85,6 +85,8 @@ LOST_BY_FENCING: Final = prefix(3, "it was fenced")
 LOST_BY_EXCLUSION: Final = Sentence(Position.START, {3: "it runs", 4: "it is running"})
 LOST_BEFORE_ELECTION: Final = Sentence(Position.START, {3: "it was away", 4: "it was offline"})
 """The reasons for the loss of a node that did not simply fail."""
+STILL_PROMOTED: Final = suffix(7, "it might still be promoted")
+"""The end of a failed stop's reason. In a record from 0.7.0, there is no code beside it."""
 
 MOVE_COMMAND: Final = fragment(3, " resource move ")
 CONSTRAINED_MOVE_COMMAND: Final = fragment(3, " move-with-constraint ")
@@ -139,28 +141,7 @@ HBA_BLOCK_END: Final = whole(4, "# END pcsx")
 UNLOGGED_SCRIPT_HEADER: Final = prefix(4, "# Written by pcsx for the shutdown checkpoint {lsn}.")
 
 
-# --- only for 0.7.0 nodes -------------------------------------------------------------------------
-# This release sends a code with each of these, and reads the sentence only if the code is missing.
-# They become ordinary messages once `OLDEST_LEVEL` is 8.
-
-NOT_PROBED_YET: Final = whole(7, "it might be running, and has not been probed yet")
-STILL_PROMOTED: Final = suffix(7, "it might still be promoted")
-STATE_DIVERGED: Final = whole(7, "has a state that is not what was decided, and fetches it anew")
-CONFIGURATION_REJECTED: Final = prefix(7, "PostgreSQL rejects this configuration: ")
-
-ALREADY_IN_CLUSTER: Final = whole(7, "{node} is in a cluster already: {cluster}")
-WRONG_SUITE: Final = whole(7, "it accepts only the cipher suite {suite}")
-NOT_ACCEPTING: Final = whole(7, "{node} is waiting for someone to run pcsx cluster accept")
-NO_BOOTSTRAP_KEY: Final = whole(
-    7, "its bootstrap key is missing, is not 32 bytes long, or does not have mode 0600"
-)
-
-SETUP_DEFECTS: Final = {
-    "program": whole(7, "its health check program {path} is missing or not executable"),
-    "root": whole(7, "the document root {path} is missing"),
-    "certificate": whole(7, "the certificate {path} has expired"),
-}
-
+# --- sent between nodes ---------------------------------------------------------------------------
 
 UNRECORDED_PROBE: Final = "probed without a record"
 """A code in `Declined.why`, which no user sees."""

@@ -11,6 +11,7 @@ from pcsx.readiness.decoding import NO_FAULTS, NO_FORECAST, decode_facts
 from pcsx.readiness.reports import collect_remarks, empty_report
 from pcsx.readiness.takeovers import TakeoverTable
 from pcsx.readiness.verdict import assess_readiness
+from tests.readiness.verdict_support import EMPTY_FACTS, NODE
 
 TESTED_S = 1_700_000_000
 TESTED = {"tested": {"web": TESTED_S}}
@@ -31,11 +32,9 @@ def facts_of(reports=None, *, forecast=None, losses=None, **more) -> ReadinessFa
     *reports* and *losses* have the differences by node.
     """
     report = empty_report() | {"validated": ["web", "db", "ip"]}
-    loss = {"remote": False, "obstacle": None, "fence_ways": [], "faulty_devices": []}
     simulation = NO_FORECAST | {"basis": "", "fault": "", "takeovers": [takeover()]}
-    facts = {
-        "nodes": [loss | {"name": name} | (losses or {}).get(name, {}) for name in NODES],
-        "faults": {},
+    facts = EMPTY_FACTS | {
+        "nodes": [NODE | {"name": name} | (losses or {}).get(name, {}) for name in NODES],
         "readiness": {name: report | (reports or {}).get(name, {}) for name in NODES},
         "checked": NODES,
         "forecast": simulation | (forecast or {}),

@@ -1,4 +1,4 @@
-"""Reports and facts that lack optional keys are read, and invalid ones count as missing."""
+"""Reports and facts keep their form as JSON, and invalid ones count as missing."""
 
 import json
 
@@ -6,6 +6,8 @@ import pytest
 
 from pcsx.common.assessment import Assessment, Grade
 from pcsx.readiness.decoding import (
+    NO_FAULTS,
+    NO_FORECAST,
     decode_facts,
     decode_fence_evidence,
     decode_forecast,
@@ -14,25 +16,18 @@ from pcsx.readiness.decoding import (
 )
 from pcsx.readiness.findings import start_findings
 from pcsx.readiness.redaction import without_details
+from pcsx.readiness.reports import empty_report
+from tests.readiness.verdict_support import EMPTY_FACTS, NODE
 
-REPORT = {
-    "faults": {},
-    "risks": {},
-    "unchecked": {},
-    "invalid": {},
-    "files": {},
-    "validated": ["web"],
-}
-FORECAST = {"basis": "1", "fault": "", "down": {}, "failed_devices": [], "idle": {}}
-NODE = {"name": "a", "remote": False, "obstacle": None, "fence_ways": [], "faulty_devices": []}
-FACTS = {
+REPORT = empty_report() | {"validated": ["web"]}
+FORECAST = NO_FORECAST | {"basis": "1", "fault": ""}
+FACTS = EMPTY_FACTS | {
     "nodes": [NODE],
-    "faults": {"a": {"slow": False}},
+    "faults": {"a": NO_FAULTS | {"slow": False}},
     "readiness": {"a": REPORT},
     "checked": ["a"],
     "forecast": FORECAST,
 }
-"""These four have only few of the keys."""
 
 
 def test_rows_keep_their_json_form():
@@ -50,7 +45,7 @@ def test_rows_keep_their_json_form():
         (decode_start_report, REPORT | {"tested": {"web": "yesterday"}}),
         (decode_forecast, FORECAST | {"dead_links": [["web"]]}),
         (decode_forecast, []),
-        (decode_own_faults, {"links": [[1, "a"]]}),
+        (decode_own_faults, NO_FAULTS | {"links": [[1, "a"]]}),
         (decode_fence_evidence, {"a": {"basis": ""}}),
         (decode_facts, None),
         (decode_facts, {}),

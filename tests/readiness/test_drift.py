@@ -49,7 +49,7 @@ def test_accepted_directory_covers_its_files_but_not_its_neighbours():
 
 def test_only_a_defect_that_another_node_lacks_is_reported():
     def having(*defects):
-        return empty_report() | {"setups": {"web": {"defects": defects}}}
+        return empty_report() | {"setups": {"web": {"defects": defects, "defect_codes": defects}}}
 
     reports = {"n1": having("unused site", "no root"), "n2": having("unused site")}
     assert [*find_defects(reports)] == [("web", "n1", "no root")]

@@ -11,6 +11,34 @@ TESTED_S = 1_700_000_000
 PREFER_B = '<rsc_location id="b" rsc="web" node="b" score="1"/>'
 STICKY = primitive("web", meta="resource-stickiness=100")
 TESTED = {"tested": {"web": TESTED_S}}
+NODE = {
+    "name": "a",
+    "remote": False,
+    "obstacle": None,
+    "fence_ways": [],
+    "faulty_devices": [],
+    "is_unfenceable": False,
+    "doubts": [],
+    "fencing": None,
+}
+EMPTY_FACTS = {
+    "nodes": [],
+    "faults": {},
+    "readiness": {},
+    "checked": [],
+    "forecast": None,
+    "health": {},
+    "health_fields": {},
+    "replicas": {},
+    "failed_moves": {},
+    "extra_copies": [],
+    "needs_witness": False,
+    "is_single_node": False,
+    "has_services": True,
+    "lacks_fence_device": False,
+    "held": [],
+    "reachability": {},
+}
 
 
 def verdict(b=None, c=None, resources=STICKY, health=None, facts=None, **more) -> dict:
@@ -19,13 +47,12 @@ def verdict(b=None, c=None, resources=STICKY, health=None, facts=None, **more) -
     reports = {"a": sound, "b": sound | (b or {}), "c": sound | (c or {})}
     more = {"histories": {"a": started("web")}, "constraints": PREFER_B} | more
     cib = cluster(resources, nodes="a b c", **more)
-    node = {"remote": False, "obstacle": None, "fence_ways": [], "faulty_devices": []}
     fencing = Assessment(Grade.TESTED, tested_s=TESTED_S + 86_400)
     return assess_readiness(
         decode_facts(
-            {
-                "nodes": [node | {"name": n, "fencing": fencing} for n in "abc"],
-                "faults": {},
+            EMPTY_FACTS
+            | {
+                "nodes": [NODE | {"name": n, "fencing": fencing} for n in "abc"],
                 "readiness": reports,
                 "checked": [*reports],
                 "forecast": forecast(cib, NOON, find_failing_starts(reports))

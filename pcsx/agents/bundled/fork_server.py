@@ -34,9 +34,8 @@ def _run_call(code: CodeType, control: socket.socket, call_fd: int) -> None:
     """Make this fork look like a process that the daemon has started, and run the agent."""
     with open(call_fd, "rb") as file:
         group, nice, sys.argv, variables = json.load(file)
-    if nice is not None:  # a daemon of release 0.7 may be running this file, during its upgrade
-        with suppress(OSError):
-            os.setpriority(os.PRIO_PROCESS, 0, nice)
+    with suppress(OSError):
+        os.setpriority(os.PRIO_PROCESS, 0, nice)
     os.setpgid(0, group)
     # The daemon shuts the socket down before it signals the group. Without this test, a call that
     # was killed before it had joined the group would still run.

@@ -17,7 +17,6 @@ from pcsx.cib.properties.cluster_options import cluster_options
 from pcsx.cib.resources.stop_time import is_left_alone
 from pcsx.daemon.state.make_record import record_of
 from pcsx.daemon.state.records import ActionOrder, OpRecord
-from pcsx.text.released_texts import NOT_PROBED_YET
 
 PROBE_MS: Final = 20_000
 """Longest time for one probe, in ms."""
@@ -104,7 +103,8 @@ def left_running(
 
 def unprobed_record(id: str, definition: StartRecord, wall_s: int) -> OpRecord:
     """Return a placeholder record, which tells the DC that *id* may be running here."""
-    outcome = Outcome(UNKNOWN, OperationStatus.PENDING, NOT_PROBED_YET.wording())
+    reason = "it might be running, and has not been probed yet"
+    outcome = Outcome(UNKNOWN, OperationStatus.PENDING, reason)
     order = replace(probe(id, definition.agent, definition.params), transition=0, action=0)
     return record_of(order, outcome, None, call=0, changed_s=wall_s, exec_ms=0, queue_ms=0)
 

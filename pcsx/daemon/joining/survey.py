@@ -267,7 +267,7 @@ class Survey:
     hardware: FencingHardware | None = None
     seen_source: str = ""
     seen_destination: str = ""
-    """The addresses of the founder's connection as this node saw them; empty before 0.7."""
+    """The addresses of the founder's connection as this node saw them."""
 
     @classmethod
     def from_json(cls, answer: Mapping[str, object], asked_ms: int) -> Survey:

@@ -27,7 +27,6 @@ from pcsx.daemon.state.node_states import LOG
 from pcsx.daemon.state.readiness_reports import DIVERGED, NO_VOTE
 from pcsx.ring import port
 from pcsx.ring.ring import Ring
-from pcsx.text.released_texts import STATE_DIVERGED
 from pcsx.text.split_brain import force_new_advice
 from pcsx.values import Now
 
@@ -108,7 +107,7 @@ class StateRepair(MemberPart):
         An absent voter may have one, so it is waited for, at most `ABSENT_WAIT_MS`.
         """
         nodes = self._cluster_state.node_table.nodes
-        if not all(id in nodes and _has_diverged(nodes[id].attributes) for id in others):
+        if not all(id in nodes and DIVERGED in nodes[id].attributes for id in others):
             return False
         voters = self._ring.log.voters
         members = self._ring.log.with_witness(self._cluster_state.members)
@@ -150,7 +149,7 @@ class StateRepair(MemberPart):
         """Publish whether and why this node is not fully replicating the log."""
         text = self._skipped_text or self.notice
         if self._cluster_state.diverged:
-            text = STATE_DIVERGED.wording()
+            text = "has a state that differs from the cluster's, and is fetching it again"
         elif self._disk_trouble:
             text = self._disk_trouble
         elif self._ring.log.status(now).role == "amnesiac":
@@ -194,8 +193,3 @@ class StateRepair(MemberPart):
             self._due_ms = None
             effects.append(port.Note("cib", "this node's state matches the cluster's again"))
         return effects + self.report_log(now)
-
-
-def _has_diverged(attributes: Mapping[str, str]) -> bool:
-    # A 0.7.0 node sends only the sentence.
-    return DIVERGED in attributes or STATE_DIVERGED.matches(attributes.get(LOG, ""))

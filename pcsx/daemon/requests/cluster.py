@@ -432,7 +432,7 @@ def transitions(context: RequestContext, request: Transitions, now: Now) -> list
 
     for decision in member.decisions.kept:
         if decision.number == request.number:
-            read = partial(_decision_json, context, decision, reads_json=request.reads_json)
+            read = partial(_decision_json, context, decision)
             return context.with_rights(read, lambda reply, _: context.ok(reply), now)
     if dc:
         return list(member.forwards.send(dc, payload, caller, context.answer, now))
@@ -482,9 +482,7 @@ def _readable_decision(context: RequestContext, decision: Decision) -> tuple[str
     return past.to_bytes().decode(), transition
 
 
-def _decision_json(
-    context: RequestContext, decision: Decision, *, reads_json: bool
-) -> dict[str, object]:
+def _decision_json(context: RequestContext, decision: Decision) -> dict[str, object]:
     document, transition = _readable_decision(context, decision)
     result: dict[str, object] = {
         "number": decision.number,
@@ -493,11 +491,7 @@ def _decision_json(
         "outcome": decision.outcome or "running",
         "cib": document,
         "result": transition,
-        "transition": "",
     }
-    # A 0.7.0 command expects a pickle in `transition`, and without one it prints the outcome.
-    if not reads_json:
-        result["outcome"] = f"{result['outcome']} (upgrade pcsx to see the result)"
 
     if context.was_forwarded and len(json.dumps(result)) > _FORWARDED_MAX:
         raise Failed(

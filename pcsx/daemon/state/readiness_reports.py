@@ -106,7 +106,7 @@ def forecast_basis(cluster_state: ClusterState) -> str:
     failing_starts = find_failing_starts(readiness_of(cluster_state))
     inputs: tuple[object, ...] = (version.admin_epoch, version.epoch, present, failing_starts)
 
-    # Only if there are any, because nodes of release 0.7 must compute the same checksum.
+    # Only if there are any, because nodes of release 0.8 must compute the same checksum.
     if holds := cluster_state.data_holds:
         inputs += (sorted((id, hold.node) for id, hold in holds.items()),)
     return checksum_of([repr(inputs).encode()])

@@ -95,7 +95,7 @@ class OpRecord:
         """Whether this is a failed stop of an instance that has not been seen demoted."""
         if self.task != "stop":
             return False
-        # A 0.7.0 node sends only the sentence.
+        # Without the sentence, a record that 0.7.0 has stored would allow a second promotion.
         return self.migrate_target == _MAY_BE_PROMOTED or STILL_PROMOTED.matches(self.reason)
 
     def as_possibly_promoted(self) -> OpRecord:

@@ -30,7 +30,6 @@ from pcsx.ring.transport.curves import (
 )
 from pcsx.ring.transport.keyed_hashes import compute_digest, compute_mac
 from pcsx.ring.transport.tcp_handshake import TcpHandshake
-from pcsx.text import released_texts
 from pcsx.values import count_of
 
 _MAGICS: Final = {CipherSuite.DEFAULT: b"pcsx-join-2", CipherSuite.FIPS: b"pcsx-fips-2"}
@@ -65,10 +64,12 @@ class RefusalCause(Enum):
 
 
 _SENTENCES: Final = {
-    RefusalCause.ALREADY_IN_CLUSTER: released_texts.ALREADY_IN_CLUSTER,
-    RefusalCause.NOT_ACCEPTING: released_texts.NOT_ACCEPTING,
-    RefusalCause.NO_BOOTSTRAP_KEY: released_texts.NO_BOOTSTRAP_KEY,
-    RefusalCause.WRONG_SUITE: released_texts.WRONG_SUITE,
+    RefusalCause.ALREADY_IN_CLUSTER: "{node} is in a cluster already: {cluster}",
+    RefusalCause.NOT_ACCEPTING: "{node} is waiting for someone to run pcsx cluster accept",
+    RefusalCause.NO_BOOTSTRAP_KEY: (
+        "its bootstrap key is missing, is not 32 bytes long, or does not have mode 0600"
+    ),
+    RefusalCause.WRONG_SUITE: "it accepts only the cipher suite {suite}",
 }
 _CAUSE_TAG: Final = re.compile(r" ?\[cause=([a-z-]+)(?: cluster=([^]]*))?\] ?")
 """The part of a refusal that programs read."""
@@ -79,11 +80,6 @@ def _read_cause(refusal: str) -> tuple[RefusalCause | None, str]:
     if tag := _CAUSE_TAG.search(refusal):
         known = {cause.value: cause for cause in RefusalCause}
         return known.get(tag[1]), tag[2] or ""
-
-    # A 0.7.0 node sends only the sentence.
-    for cause, sentence in _SENTENCES.items():
-        if match := sentence.search(refusal):
-            return cause, match.groupdict().get("cluster", "")
     return None, ""
 
 
@@ -334,9 +330,7 @@ class TrustChannel:
         self.failure = self.failure or reason
 
         cluster = f" cluster={details['cluster']}" if "cluster" in details else ""
-        tag = f"[cause={cause.value}{cluster}]"
-        # 0.7.0 matches the whole sentence, so the tag goes where that has a placeholder.
-        return self.refuse(f"{tag} {reason}" if "node" in details else f"{reason} {tag}")
+        return self.refuse(f"{reason} [cause={cause.value}{cluster}]")
 
     def take(self, data: bytes) -> tuple[list[bytes], bytes | None]:
         """Handle a message. Return the replies, and the payload if the channel is open.

@@ -82,7 +82,6 @@ class Header(NamedTuple):
 _BEAT: Final = struct.Struct(">BBHIQQIIIQQQ2x")
 _BEAT_HEAD: Final = struct.Struct(">BBHIQQI")
 _BEAT_TAIL: Final = struct.Struct(">IIQQQ2x")
-"""The last two bytes must be zero, because 0.7.0 reads them as the length of a payload."""
 DOUBTFUL: Final = 1
 """Flag: the sender's heart has stalled, so its list of reachable peers is unreliable."""
 REALTIME: Final = 2

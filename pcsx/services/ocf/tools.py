@@ -85,18 +85,17 @@ def read_node_addresses() -> dict[str, str]:
 
 
 def read_lineage() -> str:
-    """Return the id of the cluster's log, which `force-new` changes; empty from an old daemon."""
+    """Return the id of the cluster's log, which `force-new` changes."""
     return _read_own_key("lineage")
 
 
 def read_failure_timeout_ms() -> int:
-    """Return how long a node may be silent before it counts as failed; 0 from an old daemon."""
+    """Return how long a node may be silent before it counts as failed."""
     return int(_read_own_key("failure_timeout") or 0)
 
 
 def _read_own_key(name: str) -> str:
-    # The cluster's name keeps an old daemon from failing, so that any failure is a real one.
-    keys = call_tool("corosync-cmapctl", "totem.cluster_name", f"nodelist.pcsx.{name}")
+    keys = call_tool("corosync-cmapctl", f"nodelist.pcsx.{name}")
     return "".join(re.findall(rf"^nodelist\.pcsx\.{name} \(\w+\) = (\w+)$", keys, re.M))
 
 

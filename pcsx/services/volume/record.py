@@ -106,11 +106,12 @@ class _ReportJson(TypedDict):
     is_ready: bool
     is_current: bool
     wants_copy: bool
-    is_proven: NotRequired[bool]
-    is_damaged: NotRequired[bool]
-    counter: NotRequired[int | None]
+    is_proven: bool
+    is_damaged: bool
+    counter: int | None
     has_checksums: NotRequired[bool]
-    is_repairing: NotRequired[bool]
+    """Always true. Without it, a 0.8.0 peer would choose settings that DRBD refuses."""
+    is_repairing: bool
 
 
 class NodeReport(NamedTuple):
@@ -128,13 +129,11 @@ class NodeReport(NamedTuple):
     wants_copy: bool = False
     """Whether an administrator has requested a new copy for it."""
     is_proven: bool = True
-    """See `proof.py`. Release 0.7 trusts its copy."""
+    """See `proof.py`."""
     is_damaged: bool = False
     """Whether its copy is known to be incomplete, or to have been rolled back."""
     counter: int | None = None
     """The counter in its copy, while either copy is unproven."""
-    has_checksums: bool = False
-    """Whether it gives DRBD the algorithms for comparing blocks, which release 0.7 does not."""
     is_repairing: bool = False
     """Whether it has replaced blocks after a verification, and has yet to report them."""
 
@@ -150,7 +149,7 @@ class NodeReport(NamedTuple):
             is_proven=self.is_proven,
             is_damaged=self.is_damaged,
             counter=self.counter,
-            has_checksums=self.has_checksums,
+            has_checksums=True,
             is_repairing=self.is_repairing,
         )
         return _compact_json(fields)
@@ -209,11 +208,10 @@ def parse_report(text: str) -> NodeReport | None:
         is_ready=fields["is_ready"],
         is_current=fields["is_current"],
         wants_copy=fields["wants_copy"],
-        is_proven=fields.get("is_proven", True),
-        is_damaged=fields.get("is_damaged", False),
-        counter=fields.get("counter"),
-        has_checksums=fields.get("has_checksums", False),
-        is_repairing=fields.get("is_repairing", False),
+        is_proven=fields["is_proven"],
+        is_damaged=fields["is_damaged"],
+        counter=fields["counter"],
+        is_repairing=fields["is_repairing"],
     )
 
 

@@ -41,7 +41,7 @@ def plan_verification(
     """Return the primary's next step. *view* must have been observed before *state*."""
     mirror = view.mirror
     standby = view.reports.get(view.record.peer_of(view.node)) if view.record else None
-    if standby is None or not standby.has_checksums or not mirror.is_in_sync:
+    if standby is None or not mirror.is_in_sync:
         return VerificationStep.NONE
 
     # A pass that finished before the standby has reported its repair would be called clean.

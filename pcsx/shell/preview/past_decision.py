@@ -35,9 +35,6 @@ def past_decision(run: Run, number: int) -> StoredTransition:
     cib = Cib.from_bytes(answer["cib"].encode())
     past = StoredTransition(number, cib, datetime.fromisoformat(answer["wall"]), answer["outcome"])
 
-    # A 0.7.0 node sends a pickle instead, which could run any code if it were loaded.
-    if "result" not in answer:
-        return replace(past, why_unreadable=f"the daemon on {answer['node']} is from pcsx 0.7")
     if not answer["result"]:
         return past
     try:

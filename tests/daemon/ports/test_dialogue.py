@@ -14,7 +14,6 @@ from pcsx.daemon.joining.outcomes import HandshakeLimitReached, PeerRequest
 from pcsx.daemon.ports.dialogue import Credentials, Dialogue, DialogueEnd, DialogueStep
 from pcsx.ring.config import Address
 from pcsx.ring.transport.first_trust import RefusalCause, public_of
-from pcsx.text import released_texts
 from tests.daemon.joining.key_recovery_support import THREE, identity, me, now
 
 PLACES = (Address("192.0.2.8", 5450), Address("192.0.2.9", 5450))
@@ -74,20 +73,12 @@ def test_the_next_address_is_tried_and_the_question_is_asked_once():
     assert sum(step.proven for step in call.steps) == 1 and call.dialogue.is_open
 
 
-@pytest.mark.parametrize(
-    ("text", "cause"),
-    [
-        ("n2 is waiting for someone to run pcsx cluster accept", RefusalCause.NOT_ACCEPTING),
-        ("n2 is in a cluster already: missing-accept", RefusalCause.ALREADY_IN_CLUSTER),
-        ("it accepts only the cipher suite fips", RefusalCause.WRONG_SUITE),
-        ("acceptance1 has reached the limit of 3 attempts", None),
-    ],
-)
-def test_refusal_has_a_cause_whatever_the_names_are(text: str, cause: RefusalCause | None):
+def test_refusal_without_a_code_has_no_cause():
+    text = "n2 is waiting for someone to run pcsx cluster accept"
     channel = Credentials(me("n1"), Random(1).randbytes).by_bootstrap(bytes(32))()
     channel.start()
     channel.take(b"pcsx-refused-2:" + text.encode())
-    assert (channel.failure, channel.refusal) == (text, cause)
+    assert (channel.failure, channel.refusal) == (text, None)
 
 
 @pytest.mark.parametrize("cause", RefusalCause)
@@ -100,22 +91,6 @@ def test_refusal_is_understood_by_its_code_in_any_wording(cause: RefusalCause):
     channel.take(re.sub(rb"(its?|is) ", b"reworded ", refusal))
     assert (channel.refusal, channel.peer_cluster) == (cause, "prod")
     assert "reworded" in channel.failure and "cause" not in channel.failure
-
-
-@pytest.mark.parametrize(
-    ("cause", "details"),
-    [
-        (RefusalCause.ALREADY_IN_CLUSTER, {"node": "n2", "cluster": "prod"}),
-        (RefusalCause.NOT_ACCEPTING, {"node": "n2"}),
-        (RefusalCause.WRONG_SUITE, {"suite": "fips"}),
-    ],
-)
-def test_refusal_with_a_code_is_still_the_sentence_that_0_7_acts_on(cause, details):
-    channel = Credentials(me("n1"), Random(1).randbytes).by_bootstrap(bytes(32))()
-    text = channel.refuse_for(cause, **details).partition(b":")[2].decode()
-
-    match = getattr(released_texts, cause.name).search(text)
-    assert match and match.groupdict().get("cluster") == details.get("cluster")
 
 
 def test_another_machine_is_asked_nothing_and_left():

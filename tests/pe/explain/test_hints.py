@@ -8,8 +8,10 @@ from pcsx.pe.explain.hints import StopReason, first_reason
 from pcsx.pe.explain.why import Explainer
 from pcsx.pe.read.working_set import working_set
 from pcsx.pe.schedule import decide
+from pcsx.readiness.decoding import NO_FORECAST
 from pcsx.status.build import status_object
 from tests.pe.small import NOON, clone, cluster, order, primitive, started, stopped
+from tests.readiness.verdict_support import EMPTY_FACTS
 
 
 def hints_in(cib: Cib) -> tuple[dict[str, str], list[str]]:
@@ -141,7 +143,7 @@ def test_a_database_without_a_primary_is_critical(meta: str, found: set[str]) ->
 def test_a_large_cluster_gets_its_reasons_from_the_forecast(monkeypatch) -> None:
     monkeypatch.setattr("pcsx.pe.explain.hints._SIZE_MAX", 0)
     forecast = {"basis": "", "fault": "", "idle": {"db": "no node", "web": "no node"}}
-    facts = {"nodes": [], "faults": {}, "readiness": {}, "checked": [], "forecast": forecast}
+    facts = EMPTY_FACTS | {"forecast": NO_FORECAST | forecast}
     live = {"cluster": {"quorate": True}, "nodes": [], "reserve_facts": facts}
     cib = cluster(primitive("db") + primitive("web"), histories={"a": started("db")})
     worst = [
@@ -160,7 +162,7 @@ def test_a_large_cluster_gets_its_reasons_from_the_forecast(monkeypatch) -> None
 def test_reason_in_a_forecast_has_a_code(text, details, expected, monkeypatch) -> None:
     monkeypatch.setattr("pcsx.pe.explain.hints._SIZE_MAX", 0)
     forecast = {"basis": "", "fault": "", "idle": {"web": text}, "idle_details": details}
-    facts = {"nodes": [], "faults": {}, "readiness": {}, "checked": [], "forecast": forecast}
+    facts = EMPTY_FACTS | {"forecast": NO_FORECAST | forecast}
     live = {"cluster": {}, "nodes": [], "reserve_facts": facts}
     (web,) = status_object(cluster(primitive("web")), live, NOON)[0]["resources"]
     assert (web["why_code"], web.get("why_brief")) == expected

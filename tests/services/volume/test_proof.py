@@ -152,13 +152,8 @@ def test_time_of_the_disconnection_outlasts_a_promotion():
     assert (record.stale_since, record.lost_since) == (100, 900)
 
 
-def test_new_fields_are_stored_and_a_report_of_release_0_7_is_trusted():
+def test_record_and_report_keep_all_fields_in_their_text():
     record = MIRRORED._replace(counter=9, stale_since=5, given_up=frozenset({"cc"}))
-    report = report_of("n1", 9, is_damaged=True, has_checksums=True, is_repairing=True)
+    report = report_of("n1", 9, is_damaged=True, is_repairing=True)
     assert (parse_record(record.text()), parse_report(report.text())) == (record, report)
-
-    released = parse_report(
-        '{"token":"aa","saved":"","capacity_bytes":1,"is_ready":true,"is_current":true,'
-        '"wants_copy":false}'
-    )
-    assert released.is_proven and not released.has_checksums
+    assert '"has_checksums":true' in report.text()

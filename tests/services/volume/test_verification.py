@@ -20,10 +20,9 @@ from tests.services.volume.views_support import (
 
 DAY_S = 24 * 3600
 NOW_S = 100 * DAY_S
-STANDBY = READY._replace(has_checksums=True)
 
 
-def plan(state=PassState.NONE, began_at=0, mirror=PRIMARY, standby=STANDBY, **changes):
+def plan(state=PassState.NONE, began_at=0, mirror=PRIMARY, standby=READY, **changes):
     view = view_of("n1", MIRRORED, mirror, reports={"n2": standby}, **changes)
     integrity = IntegrityRecord(interval_began_at=began_at)
     return verification.plan_verification(view, integrity, state, NOW_S)
@@ -61,10 +60,9 @@ def test_only_a_pass_that_nothing_has_interrupted_is_finished():
         {"mirror": LONE_PRIMARY},
         {"mirror": PRIMARY._replace(verify_percent=0)},
         {"mirror": PRIMARY._replace(unsynced_blocks=1)},
-        {"standby": STANDBY._replace(is_repairing=True)},
-        {"standby": READY},
+        {"standby": READY._replace(is_repairing=True)},
     ],
-    ids=["disconnected", "running", "marked", "repairing", "release 0.7"],
+    ids=["disconnected", "running", "marked", "repairing"],
 )
 def test_pass_neither_starts_nor_finishes(changes):
     assert {plan(state, **changes) for state in PassState} == {VerificationStep.NONE}

@@ -43,7 +43,6 @@ from pcsx.services.ocf.handover import (
 )
 from pcsx.services.ocf.kill import run_killable
 from pcsx.system.polling import wait_until
-from pcsx.text.released_texts import CONFIGURATION_REJECTED
 
 from .cluster import Cluster
 from .commits import CommitWatch
@@ -103,7 +102,7 @@ class Agent:
             error := server.configuration.check_given() or try_settings(server)
         ):
             print(CAUSE_PREFIX + SETTINGS_REJECTED, file=sys.stderr)
-            raise ActionFailed(CONFIGURATION_REJECTED.wording() + error, NOT_INSTALLED)
+            raise ActionFailed(f"PostgreSQL rejects this configuration: {error}", NOT_INSTALLED)
         check_node(self.server, self.cluster, record)
         return OK
 

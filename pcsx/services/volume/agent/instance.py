@@ -172,7 +172,7 @@ class VolumeInstance:
     def keep_connected(self, view: NodeView) -> None:
         """Have DRBD connect to the peer in the record, and to no other."""
         connection = self.connection(view)
-        options = self._choose_options(view, connection)
+        options = LinkOptions(self.cluster.failure_timeout_ms)
 
         # DRBD would trust the bitmaps, and call both copies equal after copying a few blocks.
         if not self._protect(connection) or not view.local.is_proven:
@@ -193,11 +193,6 @@ class VolumeInstance:
             self.mirror.connect(connection, options)
         elif view.mirror.is_in_sync or not view.mirror.is_connected:  # a resync forbids changes
             self.mirror.adjust(options)
-
-    def _choose_options(self, view: NodeView, connection: MirrorConnection | None) -> LinkOptions:
-        peer = view.reports.get(connection.peer) if connection else None
-        has_checksums = peer is None or peer.has_checksums
-        return LinkOptions(self.cluster.failure_timeout_ms, has_checksums)
 
     def _protect(self, connection: MirrorConnection | None) -> bool:
         """Keep the link encrypted if that is wanted, and return whether DRBD may use it."""

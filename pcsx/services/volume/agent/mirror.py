@@ -83,7 +83,9 @@ resource "{resource}" {{
         timeout {stall_ds};
         ko-count {ko_count};
         connect-int 1;
-        {checksums}
+
+        # CRC32C would be faster, but ext4's blocks contain one, so different ones can share it.
+        verify-alg sha256; csums-alg sha256;
 
         # By default, each new connection would pause for the whole ping-timeout.
         socket-check-timeout 2;
@@ -102,17 +104,11 @@ resource "{resource}" {{
 """
 
 
-_CHECKSUMS: Final = "verify-alg sha256; csums-alg sha256;"
-"""CRC32C would be faster, but ext4's blocks contain one, so different ones can have the same."""
-
-
 class LinkOptions(NamedTuple):
     """The settings of a connection that can change while it is in use."""
 
     failure_timeout_ms: int = 0
     """The cluster's, after which a silent node counts as failed."""
-    has_checksums: bool = False
-    """DRBD refuses a peer for which this differs."""
 
     @property
     def stall_s(self) -> int:
@@ -223,7 +219,6 @@ class Mirror:
             resync_rate_kib=_RESYNC_RATE_KIB,
             stall_ds=10 * options.stall_s,
             ko_count=max(2, math.ceil(_HUNG_DISK_S / options.stall_s)),
-            checksums=_CHECKSUMS if options.has_checksums else "",
             pairing=connection.pairing,
             minor=settings.minor,
             data=disks.data,

@@ -40,7 +40,6 @@ def publish_report(instance: VolumeInstance, view: NodeView, *, is_ready: bool) 
         is_proven=view.local.is_proven,
         is_damaged=decisions.is_damaged(view),
         counter=view.local.counter if shows_counter else None,
-        has_checksums=True,
         is_repairing=ReplacedBlocks(view.settings.name).is_pending(),
     )
     instance.cluster.publish_report(report)

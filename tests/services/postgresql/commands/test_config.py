@@ -2,9 +2,9 @@
 
 import pytest
 
+from pcsx.common.health import SETTINGS_REJECTED
 from pcsx.shell.services.postgresql.commands.database import Database
 from pcsx.shell.services.postgresql.commands.shared_config import validation_findings
-from pcsx.text.released_texts import CONFIGURATION_REJECTED as REJECTED
 from tests.services.postgresql.commands.database_support import cib_with
 
 SERVER = "s"
@@ -85,7 +85,7 @@ def answer(**parts):
         (
             [
                 answer(validated=[SERVER]),
-                answer(faults={SERVER: f"{REJECTED.wording()}no library"}),
+                answer(faults={SERVER: "no library"}, causes={SERVER: SETTINGS_REJECTED}),
             ],
             "on n1",
         ),

@@ -20,7 +20,6 @@ from pcsx.services.postgresql.agent.server_report import (
 from pcsx.services.postgresql.agent.settings import decode_settings
 from pcsx.shell.core.run import Run
 from pcsx.shell.services.postgresql.commands.database import Database
-from pcsx.text.released_texts import CONFIGURATION_REJECTED
 lazy from pcsx.shell.output.running import nodes_of
 
 APPLY_S: Final = 15.0
@@ -106,8 +105,7 @@ def validation_findings(database: Database, answers: dict[str, StartReport]) -> 
         cause = answer.get("causes", {}).get(database.server)
         if reason := answer["unchecked"].get(database.server):
             nodes_by_error.setdefault(f"the change cannot be validated ({reason})", []).append(node)
-        # A 0.7.0 node sends only the sentence.
-        elif cause == SETTINGS_REJECTED or CONFIGURATION_REJECTED.matches(fault):
+        elif cause == SETTINGS_REJECTED:
             nodes_by_error.setdefault(fault, []).append(node)
         # The agent checks the settings first, so any other fault means that they have passed.
         is_validated |= bool(fault) or database.server in answer["validated"]

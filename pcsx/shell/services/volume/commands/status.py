@@ -141,7 +141,7 @@ def describe_verification(integrity: IntegrityRecord, state: VolumeState | None)
         at=moment.isoformat() if integrity.verified_at else None,
         differences=integrity.differences + integrity.new_differences,
         summary=summary,
-        percent=state.get("verify_percent") if state else None,
+        percent=state["verify_percent"] if state else None,
     )
 
 

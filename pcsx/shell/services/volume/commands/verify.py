@@ -67,10 +67,6 @@ def _require_two_copies(volume: ConfiguredVolume, instances: Instances) -> str:
     current = {node: instance for node, instance in instances.items() if instance.is_current}
     if not primary or len(current) < 2:
         raise Failed(f"{volume.id} needs a primary and two current copies for that", STATUS_HINT)
-
-    for node, instance in current.items():
-        if instance.state is None or "verify_percent" not in instance.state:
-            raise Failed(f"{node} cannot verify volumes yet", f"Upgrade pcsx on {node} first.")
     return primary
 
 
