@@ -4,6 +4,7 @@ import shutil
 import subprocess
 from pathlib import Path
 
+import pytest
 from lxml import etree
 
 
@@ -14,10 +15,10 @@ def _parse(path: Path) -> etree._Element:
 def crm_verify(path: Path) -> str:
     """Return what crm_verify has against a document, but for a missing fence device.
 
-    Where it is not installed it has nothing against any.
+    Skip the rest of the test if it is not installed, so call this last.
     """
     if shutil.which("crm_verify") is None:
-        return ""
+        pytest.skip("needs Pacemaker's crm_verify for the last check")
     root = _parse(path)
     crm_config = root.find("configuration/crm_config")
     assert crm_config is not None

@@ -77,7 +77,8 @@ def called(place: Path, shell: str, *words: str) -> tuple[int | None, list[Reque
     return asyncio.run(run()), heard
 
 
-SHELLS = [each for each in ("sh", "bash", "busybox sh") if shutil.which(each.split()[0])]
+NEEDS_BUSYBOX = pytest.mark.skipif(not shutil.which("busybox"), reason="needs busybox")
+SHELLS = ["sh", "bash", pytest.param("busybox sh", marks=NEEDS_BUSYBOX)]
 
 
 @pytest.mark.parametrize("shell", SHELLS)

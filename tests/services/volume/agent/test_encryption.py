@@ -52,6 +52,7 @@ def kernel(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Kernel:
     monkeypatch.setattr(encryption, "discard_unsent_data", lambda _: None)
     monkeypatch.setattr(encryption, "close_port", lambda _: None)
     monkeypatch.setattr(encryption, "open_port", lambda _: None)
+    monkeypatch.setattr(encryption, "wake_peers", lambda: None)
     monkeypatch.setattr(encryption, "_read_offers", lambda _: dict(offers))
 
     def become(node: str) -> Kernel:
