@@ -9,6 +9,7 @@ from pcsx.errors import Failed
 from pcsx.protocol import Changes, GetStatus, QuorumInfo, Request
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.services.volume.settings import PARAMETERS as VOLUME_PARAMETERS
+from tests.patching import patch_with_importers
 from tests.shell.change_check_support import Cluster
 from tests.shell.support import AGENTS, Ran, Shell
 
@@ -86,7 +87,9 @@ def live(tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest
     monkeypatch.setenv("PCSX_AGENT_METADATA", str(agents))
     monkeypatch.setenv("PCSX_STATE", str(tmp_path / "state"))
     shell = LiveShell(tmp_path / "input", capsys.readouterr)
-    monkeypatch.setattr("pcsx.shell.sources.live.LiveSource", lambda *_, **__: shell.cluster)
+    patch_with_importers(
+        monkeypatch, "pcsx.shell.sources.live.LiveSource", lambda *_, **__: shell.cluster
+    )
 
     def facts_of(node: str) -> MachineFacts:
         output = {"status": 0, "out": json.dumps(INTERFACES if node == "n2" else []), "err": ""}
@@ -99,5 +102,5 @@ def live(tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest
 
         return MachineFacts(node, ask)
 
-    monkeypatch.setattr("pcsx.shell.agents.machine_facts.facts_of", facts_of)
+    patch_with_importers(monkeypatch, "pcsx.shell.agents.machine_facts.facts_of", facts_of)
     return shell

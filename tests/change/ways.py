@@ -26,6 +26,7 @@ from pcsx.shell.editing.session import Session
 from pcsx.shell.invocation import runner
 from pcsx.shell.sources import shadows
 from tests.change.support import LiveShell, TwoNodes
+from tests.patching import patch_with_importers
 from tests.pe import small
 from tests.shell.support import EMPTY
 
@@ -158,7 +159,9 @@ class Trial:
             return finish(run, error)
 
         patch.setattr(runner, "finish", record)
-        patch.setattr("pcsx.shell.agents.precheck.check_starts", lambda *_: self.precheck)
+        patch_with_importers(
+            patch, "pcsx.shell.agents.precheck.check_starts", lambda *_: self.precheck
+        )
 
     def verdict(self, way: str) -> str:
         """Return R (refused), W (warning), a dot (silent) or E (another error); - if impossible."""

@@ -7,6 +7,7 @@ from pcsx.errors import Failed, NotAuthorised, Refused
 from pcsx.readiness.machine.facts import MachineFacts
 from tests.change.every_way_in_support import IP, store
 from tests.change.support import LiveShell, live
+from tests.patching import patch_with_importers
 
 __all__ = ["live"]
 
@@ -88,7 +89,9 @@ def test_node_without_an_answer_refuses(live: LiveShell, monkeypatch, error, sta
     def fail(*_: str):
         raise error
 
-    monkeypatch.setattr("pcsx.shell.agents.machine_facts.facts_of", lambda n: MachineFacts(n, fail))
+    patch_with_importers(
+        monkeypatch, "pcsx.shell.agents.machine_facts.facts_of", lambda n: MachineFacts(n, fail)
+    )
     ran = live(f"resource create vip {IP} ip=192.0.2.20")
     assert ran.status == status and "cannot check whether n1" in ran.err
 

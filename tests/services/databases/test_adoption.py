@@ -21,6 +21,7 @@ from pcsx.shell.services.databases.release import DatabaseRelease, _read_result,
 from pcsx.shell.services.postgresql.recipe import RECIPE
 from pcsx.shell.services.recipes.survey import NodeSurvey
 from pcsx.shell.sources.live import LiveSource
+from tests.patching import patch_with_importers
 from tests.services.recipes.recipes_support import begin_survey
 from tests.shell.support import Shell, shell
 
@@ -145,7 +146,9 @@ def test_recipe_finds_the_nodes_that_have_the_virtual_ip(monkeypatch):
     links = {"n1": {"lo": vip, "eth0": other}, "n2": {"eth0": vip}}
     monkeypatch.setattr(NodeSurvey, "_query_all", lambda *_: links)
     servers = MagicMock()
-    monkeypatch.setattr(adoption, "find_servers", lambda *_: servers)
+    patch_with_importers(
+        monkeypatch, "pcsx.shell.services.databases.adoption.find_servers", lambda *_: servers
+    )
     RECIPE.plan_adoption(MagicMock(), SPEC, {}, begin_survey("postgresql"))
     assert servers.vip_holders == ["n2"]
 

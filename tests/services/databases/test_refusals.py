@@ -23,6 +23,7 @@ from pcsx.services.redis.agent import existing as redis_existing
 from pcsx.services.redis.agent import release as redis_release
 from pcsx.services.redis.agent.client import NoAnswer
 from pcsx.services.redis.agent.process import ServerProcess
+from tests.patching import patch_with_importers
 
 VIP = "192.0.2.9"
 OPEN = ("host", ["all"], ["all"], "all", "md5")
@@ -67,7 +68,7 @@ def test_agent_finds_a_renamed_virtual_ip(monkeypatch, score, ip):
         f'<rsc_colocation rsc="vip" with-rsc="shop" with-rsc-role="Promoted" score="{score}"/>'
     )
     monkeypatch.setenv("OCF_RESOURCE_INSTANCE", "db-server")
-    monkeypatch.setattr(tools, "call_tool", lambda *_: configuration)
+    patch_with_importers(monkeypatch, "pcsx.services.ocf.tools.call_tool", lambda *_: configuration)
     assert tools.read_virtual_ip() == ip
 
 

@@ -7,10 +7,11 @@ import pytest
 from pcsx.apps.configured import ResourceIndex
 from pcsx.errors import Failed
 from pcsx.services.app.build import AppSpec
-from pcsx.services.deployment.agent import hooks, migration
+from pcsx.services.deployment.agent import migration
 from pcsx.services.deployment.config import Deployment, MigrationRecord
 from pcsx.services.deployment.rollback import end_migration
 from pcsx.services.ocf.call import ActionFailed
+from tests.patching import patch_with_importers
 
 
 class Cluster:
@@ -48,7 +49,9 @@ def cluster(monkeypatch):
     monkeypatch.setenv("PCSX_NODE", "n1")
     monkeypatch.setattr(migration, "StoredRecord", lambda *_: cluster)
     monkeypatch.setattr(migration, "_RETRY_S", 0)
-    monkeypatch.setattr(hooks, "run_migration", cluster.run)
+    patch_with_importers(
+        monkeypatch, "pcsx.services.deployment.agent.hooks.run_migration", cluster.run
+    )
     return cluster
 
 
@@ -115,8 +118,12 @@ def test_ended_migration_fails_the_start_if_its_revision_is_still_configured(
     resource = f'<primitive><nvpair name="migration" value="{configured}"/></primitive>'
     monkeypatch.setattr(migration, "call_tool", lambda *_: resource)
     monkeypatch.setattr(migration, "_POLL_S", 0.01)
-    monkeypatch.setattr(hooks, "run_migration", hang)
-    monkeypatch.setattr(hooks, "stop_hook", lambda _app, is_kill: stopped.set())
+    patch_with_importers(monkeypatch, "pcsx.services.deployment.agent.hooks.run_migration", hang)
+    patch_with_importers(
+        monkeypatch,
+        "pcsx.services.deployment.agent.hooks.stop_hook",
+        lambda _app, is_kill: stopped.set(),
+    )
 
     if configured == 2:
         with pytest.raises(Failed, match="rollback has ended"):

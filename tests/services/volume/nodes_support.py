@@ -15,6 +15,7 @@ from pcsx.services.volume import settings
 from pcsx.services.volume.configured import find_volumes
 from pcsx.services.volume.record import VolumeCopy, VolumeRecord, record_name
 from tests.change.support import LiveShell, TwoNodes
+from tests.patching import patch_with_importers
 
 SHOP = "recipe app shop command=/opt/serve"
 DIRECTORY = "/var/lib/shop"
@@ -166,8 +167,11 @@ class Site(LiveShell):
 @pytest.fixture
 def site(live, tmp_path, capsys, monkeypatch) -> Site:
     shell = Site(tmp_path / "input", capsys.readouterr)
-    monkeypatch.setattr("pcsx.shell.sources.live.LiveSource", lambda *_, **__: shell.cluster)
-    monkeypatch.setattr(
+    patch_with_importers(
+        monkeypatch, "pcsx.shell.sources.live.LiveSource", lambda *_, **__: shell.cluster
+    )
+    patch_with_importers(
+        monkeypatch,
         "pcsx.shell.agents.machine_facts.facts_of",
         lambda node: MachineFacts(node, getattr(shell, node).ask),
     )

@@ -8,6 +8,7 @@ import pytest
 
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import moves
+from tests.patching import patch_with_importers
 from tests.shell.support import Shell
 
 
@@ -36,7 +37,7 @@ def test_empty_file_is_refused(shell: Shell, tmp_path: Path, command: str):
 
 def test_demo_reports_a_missing_web_library_before_it_starts(shell: Shell, monkeypatch):
     monkeypatch.setitem(sys.modules, "aiohttp", None)
-    monkeypatch.setattr("pcsx.shell.demo.play.DemoRun", None)
+    patch_with_importers(monkeypatch, "pcsx.shell.demo.play.DemoRun", None)
     ran = shell.bare("demo", "--web")
     assert ran.status == 1 and "requires the Python package aiohttp" in ran.err
 

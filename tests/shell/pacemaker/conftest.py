@@ -3,6 +3,7 @@
 import pytest
 
 from pcsx.shell.pacemaker import local, tools
+from tests.patching import patch_with_importers
 from tests.shell.pacemaker.cibs import HISTORY_QUERY, PAIR, QDEVICE, corosync_conf, running
 
 
@@ -20,7 +21,9 @@ def answers(monkeypatch, tmp_path):
         return answers[" ".join(words)]
 
     (tmp_path / "corosync.conf").write_text(corosync_conf(QDEVICE, PAIR))
-    monkeypatch.setattr(tools, "COROSYNC_CONF", str(tmp_path / "corosync.conf"))
+    patch_with_importers(
+        monkeypatch, "pcsx.shell.pacemaker.tools.COROSYNC_CONF", str(tmp_path / "corosync.conf")
+    )
     monkeypatch.setattr(tools, "call", call)
     monkeypatch.setattr(local, "SBD_CONFIGS", ())
     monkeypatch.setattr("subprocess.Popen", None)

@@ -9,6 +9,7 @@ from pcsx.readiness.reports import empty_report
 from pcsx.shell.core.run import Run
 from pcsx.shell.pacemaker import cluster, machine, tools
 from pcsx.shell.pacemaker.advice import reword
+from tests.patching import patch_with_importers
 from tests.shell.pacemaker.cibs import (
     DATABASE,
     HOME,
@@ -321,7 +322,9 @@ def test_ok_names_what_was_not_tested(shell):
 def test_examined_standby_is_not_said_to_have_a_tested_configuration(shell, answers, monkeypatch):
     answers["crm_node --name"] = "n1\n"
     monkeypatch.setattr("os.geteuid", lambda: 0)
-    monkeypatch.setattr(machine, "check_this_node", lambda *_: (empty_report(), []))
+    patch_with_importers(
+        monkeypatch, "pcsx.shell.pacemaker.machine.check_this_node", lambda *_: (empty_report(), [])
+    )
     unknown = shell.bare("--pacemaker", "cluster", "check", "--json").json["data"]["unknown"]
     assert any("configuration of web was not tested on n1" in text for text in unknown)
     assert any("on n3 were not examined" in text for text in unknown)

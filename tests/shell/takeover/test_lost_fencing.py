@@ -5,8 +5,8 @@ from pathlib import Path
 import pytest
 
 from pcsx.cib.document import Cib
-from pcsx.shell.commands.cluster import takeover
 from pcsx.shell.takeover import pacemaker
+from tests.patching import patch_with_importers
 from tests.shell.demo_cluster import DemoCluster, demo
 from tests.shell.support import Shell, shell
 
@@ -97,7 +97,11 @@ def test_takeover_cannot_be_forced_while_sbd_runs(take_over):
 
 
 def test_sbd_with_a_disk_is_taken_over_if_it_runs(take_over, monkeypatch):
-    monkeypatch.setattr(takeover, "installed_agents", lambda run: {"stonith:fence_sbd"})
+    patch_with_importers(
+        monkeypatch,
+        "pcsx.shell.commands.cluster.takeover.installed_agents",
+        lambda run: {"stonith:fence_sbd"},
+    )
     text = old(device("fence_sbd"), option("have-watchdog", "true"))
     ran = take_over(text, runs_sbd=True)
     assert ran.status == 0 and "SBD reader instead of sbd" in ran.out

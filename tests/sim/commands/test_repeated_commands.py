@@ -5,6 +5,7 @@ import pytest
 from pcsx import cli
 from pcsx.protocol import GetStatus
 from pcsx.shell.sources.live import LiveSource
+from tests.patching import patch_with_importers
 from tests.shell.prompt.working_copy_support import Person
 from tests.sim.cluster import Cluster, set_property
 from tests.sim.remotes.world import RemoteCluster
@@ -158,7 +159,7 @@ def test_a_commit_after_the_last_read_is_in_the_plan(
 
     def session(_words):
         person = Person([], capsys.readouterr, monkeypatch)
-        monkeypatch.setattr(cli, "run", run)
+        patch_with_importers(monkeypatch, "pcsx.cli.run", run)
         person("configure\nprimitive d ocf:pcsx:dummy")
         ran = person("commit", *answers)
         printed.append(ran.out + ran.err)
@@ -166,6 +167,6 @@ def test_a_commit_after_the_last_read_is_in_the_plan(
 
     run = cli.run
     monkeypatch.setattr(LiveSource, "commit", overtaken)
-    monkeypatch.setattr(cli, "run", session)
+    patch_with_importers(monkeypatch, "pcsx.cli.run", session)
     assert typed(cluster, 1, "").status == answers.count("n")
     assert word in printed[0]

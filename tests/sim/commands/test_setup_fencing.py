@@ -3,6 +3,7 @@
 import pytest
 
 from pcsx.cib.properties.cluster_options import cluster_options
+from tests.patching import patch_with_importers
 from tests.sim.cluster import Cluster
 from tests.sim.fencing.watchdog_support import WATCHDOG_MS
 
@@ -23,7 +24,9 @@ FOUND = {"watchdog": "/dev/sim", "driver": "i6300ESB"}
 def test_watchdogs_are_used_if_all_of_three_nodes_have_one(
     typed, monkeypatch, hardware, option, is_used
 ):
-    monkeypatch.setattr("pcsx.shell.procedures.setup.create_cluster", lambda *_, **__: None)
+    patch_with_importers(
+        monkeypatch, "pcsx.shell.procedures.setup.create_cluster", lambda *_, **__: None
+    )
     cluster = Cluster(1, len(hardware), watchdog_ms=WATCHDOG_MS)
     cluster.discovers_watchdogs = True
     cluster.hardware = dict(enumerate(hardware, 1))

@@ -7,6 +7,7 @@ import pytest
 from pcsx.cib.edit import nodes, resources
 from pcsx.shell.procedures import drill, health, machine, rolling, rolling_plan
 from pcsx.shell.sources.live import LiveSource
+from tests.patching import patch_with_importers
 from tests.sim.cluster import Cluster
 from tests.sim.commands.node_removal_support import add_check_that_fails_elsewhere
 from tests.sim.commands.rollback_support import ERROR, Site
@@ -29,7 +30,7 @@ def site(typed, monkeypatch) -> Site:
     monkeypatch.setattr(rolling_plan, "wait_reason", lambda *_: None)
     monkeypatch.setattr(rolling.RollingUpdate, "_require_readiness", lambda _: None)
     monkeypatch.setattr(drill.Drill, "require_failover_ready", lambda *_, **__: None)
-    monkeypatch.setattr("pcsx.shell.nodes.readiness.check_start_readiness", list)
+    patch_with_importers(monkeypatch, "pcsx.shell.nodes.readiness.check_start_readiness", list)
     return Site(typed, monkeypatch)
 
 

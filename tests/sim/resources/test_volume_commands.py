@@ -14,6 +14,7 @@ from pcsx.shell.services.databases.handover import AgentCaller
 from pcsx.shell.services.volume.commands import release
 from pcsx.shell.services.volume.commands import status as status_command
 from pcsx.shell.sources.live import LiveSource
+from tests.patching import patch_with_importers
 from tests.sim import volumes as model
 from tests.sim.configurations import POWER
 from tests.sim.planning import Planning
@@ -270,7 +271,7 @@ def test_request_is_not_put_on_trial_when_a_start_cannot_be_checked(
         result.unchecked = frozenset({"shop-volume"})
         return result
 
-    monkeypatch.setattr(review, "review_change", review_without_an_answer)
+    patch_with_importers(monkeypatch, "pcsx.review.review_change", review_without_an_answer)
 
     ran = typed(volumes.cluster, 3, f"volume {line} --wait=120")
 

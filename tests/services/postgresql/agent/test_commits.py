@@ -10,6 +10,7 @@ from pcsx.services.postgresql.agent import commits
 from pcsx.services.postgresql.agent.cluster import Cluster
 from pcsx.services.postgresql.agent.commits import CommitWatch
 from pcsx.services.postgresql.agent.rules import DatabaseRecord
+from tests.patching import patch_with_importers
 
 IDLE = commits._Activity("0/10", "", "", "", "")
 STALLED = IDLE._replace(waits_for_io="t", waits_for_wal="t")
@@ -25,7 +26,7 @@ class Primary:
         self.record(replicas=frozenset({"n2", "n3"}))
         monkeypatch.setattr(commits, "time", SimpleNamespace(monotonic=lambda: self.now_s))
         monkeypatch.setattr("pcsx.services.postgresql.agent.cluster.call_tool", self._call_tool)
-        monkeypatch.setattr("pcsx.services.ocf.tools.call_tool", self._call_tool)
+        patch_with_importers(monkeypatch, "pcsx.services.ocf.tools.call_tool", self._call_tool)
         monkeypatch.setattr("pcsx.services.ocf.records.call_tool", self._call_tool)
         self.cluster = Cluster(SimpleNamespace(resource="db", node="n1"))
         self.watch = CommitWatch(
