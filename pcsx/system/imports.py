@@ -8,8 +8,8 @@ from collections.abc import Iterable, Sequence
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from types import FunctionType, LazyImportType, ModuleType
 
-ENTRY_POINTS = frozenset({"__main__", "pcsx.__main__", "pcsx.cli", "pcsx.daemon.main"})
-"""The modules whose lazy imports are the alternative programs that a process can run."""
+_LAUNCHERS = ("__main__", "pcsx.__main__", "pcsx.cli", "pcsx.shell", "pcsx.daemon.main")
+"""The modules that start a daemon. Their lazy imports are the other programs that they can run."""
 
 
 def defer_imports() -> None:
@@ -34,7 +34,7 @@ def complete_imports() -> None:
     """
     sys.set_lazy_imports("normal")
 
-    completed = set(ENTRY_POINTS)
+    completed: set[str] = set()
     while pending := sys.modules.keys() - completed:
         for name in sorted(pending):
             _resolve_lazy_imports(sys.modules[name])
@@ -42,6 +42,9 @@ def complete_imports() -> None:
 
 
 def _resolve_lazy_imports(module: object) -> None:
+    if getattr(module, "__name__", "").startswith(_LAUNCHERS):
+        return
+
     for name, value in list(getattr(module, "__dict__", {}).items()):
         if type(value) is LazyImportType:
             getattr(module, name)

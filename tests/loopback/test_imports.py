@@ -21,7 +21,7 @@ COMMANDS = (
 
 def test_running_daemons_import_nothing(daemons: Daemons, monkeypatch):
     with monkeypatch.context() as patch:
-        patch.setenv("PYTHONPATH", str(RIGS / "late_imports"))
+        patch.syspath_prepend(RIGS / "late_imports")
         daemons.start()
 
     for words in (" ".join(["cluster setup prod", *daemons.words()]), *COMMANDS):
@@ -36,4 +36,5 @@ def test_running_daemons_import_nothing(daemons: Daemons, monkeypatch):
     daemons.until_online("n3", 3)
 
     lines = [line for node in daemons.nodes.nodes for line in node.log.read_text().splitlines()]
+    assert lines.count("watching imports") >= 3
     assert {line for line in lines if "late import" in line} == set()

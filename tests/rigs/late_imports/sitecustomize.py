@@ -27,4 +27,6 @@ def _report_late_import(event, arguments):
             return
 
 
-sys.addaudithook(_report_late_import)
+if "daemon" in sys.orig_argv:
+    sys.addaudithook(_report_late_import)
+    os.write(2, b"watching imports\n")
