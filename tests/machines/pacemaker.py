@@ -6,8 +6,8 @@ import shlex
 import shutil
 from typing import Any, Final
 
-from tests.machines.cluster import ROOT
 from tests.machines.rig import Machines, until
+from tests.packaging.builds import current_build
 from tests.shell.pacemaker.cibs import configuration
 
 PACKAGES: Final = (
@@ -18,7 +18,7 @@ PAIR: Final = ("n1", "n3")
 QDEVICE: Final = "device {\nmodel: net\nvotes: 1\nnet {\ntls: off\nhost: 10.77.0.2\n}\n}"
 OPTIONS: Final = "dc-deadtime=2s stonith-max-attempts=1"
 FILES: Final = {
-    "/usr/bin/pcsx": """#!/usr/bin/python3
+    "/usr/bin/pcsx": """#!/shared/runtime/bin/python3 -I
 from pcsx.__main__ import program
 program()
 """,
@@ -44,9 +44,7 @@ class PacemakerSite:
         self.machines = machines
         self.nodes = ()
         self._conf = ""
-        for name in ("pcsx", "contrib", "completions", "man"):
-            shutil.copytree(ROOT / name, machines.place / ".shared" / name, dirs_exist_ok=True)
-        machines.everywhere("echo /shared >/usr/lib/python3/dist-packages/pcsx.pth")
+        shutil.copytree(current_build() / "runtime", machines.place / ".shared/runtime")
         machines.everywhere("systemctl disable sbd")
         for path, text in FILES.items():
             self.write(path, text)

@@ -1,6 +1,5 @@
 """Machines that have only OpenSSL's FIPS provider form a cluster, fence, and fail over."""
 
-import shutil
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -10,7 +9,6 @@ from tests.figures import Figure
 from tests.machines.cluster import Cluster
 from tests.machines.rig import Machines, until
 from tests.machines.scenario import PATIENCE_S, move_by
-from tests.rigs import RIGS
 
 pytestmark = pytest.mark.live
 
@@ -36,8 +34,23 @@ default_properties = fips=yes
 END
 chmod 644 /etc/ssl/fipsmodule.cnf
 """
+LIKE_RED_HAT = """
+set -e
+install -D -t /usr/lib64/ossl-modules /usr/lib/*-gnu/ossl-modules/fips.so
+rm /usr/lib/*-gnu/ossl-modules/fips.so
+sed -i '/^activate/d' /etc/ssl/fipsmodule.cnf
+sed -i '/^base =/d; /^alg_section/d' /etc/ssl/openssl.cnf
+for directory in /proc/sys/* /proc/sys/crypto; do mkdir -p /run$directory; done
+for directory in /proc/sys/*; do
+    [ $directory = /proc/sys/crypto ] || mount --rbind $directory /run$directory
+done
+echo 1 >/run/proc/sys/crypto/fips_enabled
+mount --rbind /run/proc/sys /proc/sys
+"""
+"""Only the kernel's flag asks for FIPS mode. The configuration has just the provider's checksum."""
+PYTHON = "/usr/lib/pcsx/current/bin/python3 -I"
 SCRAM_VERIFIER = (
-    "cd /usr/lib/python3/dist-packages && python3 -c 'from pcsx.services.postgresql.agent.role "
+    f"{PYTHON} -c 'from pcsx.services.postgresql.agent.role "
     'import scram_verifier; print(scram_verifier("short", bytes(16)))\''
 )
 
@@ -46,15 +59,13 @@ SCRAM_VERIFIER = (
 def cluster(deb: Path) -> Iterator[Cluster]:
     """The README's cluster and the spare machine n4, all in FIPS mode.
 
-    On n3 and n4, Python is also restricted like Red Hat's.
+    n3 and n4 are set up like Red Hat, where OpenSSL follows the kernel.
     """
     packages = "openssl-provider-fips openssl"
     with Machines(4, "fips", light=True, release=13, packages=packages) as machines:
         cluster = Cluster(machines)
         machines.everywhere(ONLY_FIPS_PROVIDER)
-        for node in ("n3", SPARE):
-            shutil.copy(RIGS / "fips/sitecustomize.py", machines.folder(node))
-            cluster.run("cp /host/sitecustomize.py /etc/python3.13/", node)
+        machines.everywhere(LIKE_RED_HAT, ["n3", SPARE])
         cluster.prepare_services()
         cluster.install(deb)
         cluster.share_key()
@@ -72,12 +83,22 @@ def test_setup_chooses_the_fips_suite_and_the_default_one_is_refused(cluster: Cl
     assert refused.status == 1 and refused.out.count("is in FIPS mode") == 3
 
 
+@pytest.mark.parametrize("node", ["n1", "n3"])
+def test_daemon_and_agents_use_the_systems_provider(cluster: Cluster, node: str):
+    daemon = "cat $(pgrep -f 'start.py .*daemon' | sed 's|.*|/proc/&/maps|') 2>/dev/null; :"
+    assert "/ossl-modules/fips.so" in cluster.run(daemon, node)
+
+    # Agents run without site-packages, and with an environment of their own.
+    agent = f"env -i {PYTHON} -S -c 'import _hashlib; print(_hashlib.get_fips_mode())'"
+    assert cluster.run(agent, node).strip() == "1"
+
+
 def test_keys_backup_web_ui_and_passwords_work(cluster: Cluster):
     cluster.run("pcsx cluster authkey rotate --wait=120 && pcsx cluster nodekey rotate n3")
     cluster.run("pcsx config backup /tmp/saved && pcsx cluster token && pcsx history", "n3")
     assert cluster.run(SCRAM_VERIFIER, "n3").startswith("SCRAM-SHA-256$")
     certificate = (
-        "cd /tmp && python3 -c 'from datetime import *; from pathlib import Path; "
+        f"{PYTHON} -c 'from datetime import *; from pathlib import Path; "
         "from pcsx.shell.web.certificate import server_context; "
         'print(server_context(Path("/tmp/web"), "n3", datetime.now(UTC))[1])\''
     )

@@ -5,9 +5,8 @@ Each test builds on the one before.
 
 import contextlib
 import itertools
-import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -21,6 +20,7 @@ from tests.machines.postgresql import Database, SingleSession
 from tests.machines.released_packages import released_package
 from tests.machines.rig import NET, until
 from tests.machines.scenario import PATIENCE_S
+from tests.machines.writes import CountingClient
 
 pytestmark = pytest.mark.live
 
@@ -55,30 +55,6 @@ PROCESSES = (
     "systemctl show --property=MainPID notes; head -1 /var/lib/postgresql/db/postmaster.pid; "
     "pgrep --oldest --uid redis; docker ps --quiet | xargs -r docker inspect -f {{.State.Pid}}"
 )
-
-
-class CountingClient(threading.Thread):
-    """Repeats *request* until it is closed, and keeps every error."""
-
-    def __init__(self, request: Callable[[], None]) -> None:
-        super().__init__()
-        self.errors: list[str] = []
-        self.count = 0
-        self._request = request
-        self._is_closed = threading.Event()
-        self.start()
-
-    def run(self) -> None:
-        while not self._is_closed.wait(0.2):
-            self.count += 1
-            try:
-                self._request()
-            except (OSError, AssertionError) as error:
-                self.errors.append(repr(error))
-
-    def close(self) -> None:
-        self._is_closed.set()
-        self.join()
 
 
 def visit(cluster: Cluster, address: str, port: int) -> CountingClient:

@@ -72,7 +72,7 @@ class WebSite:
 
 @pytest.fixture(scope="module")
 def site(deb: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[WebSite]:
-    with fenced_cluster(deb, "web", light=True, packages="python3-aiohttp") as cluster:
+    with fenced_cluster(deb, "web", light=True) as cluster:
         if not cluster.machines.kept:
             cluster.run(SERVICES)
         yield WebSite(cluster, tmp_path_factory.mktemp("browser"))

@@ -182,7 +182,7 @@ class DiskMachines(Machines):
     def update_code(self) -> None:
         """Give the machines that are on this checkout's code. No daemon is restarted."""
         if self.pcsx_release:
-            self._install(released_package(self.pcsx_release), self.nodes)
+            self.install_package(released_package(self.pcsx_release), self.nodes)
             assert all(self.pcsx_release in ran.out for ran in self.everywhere("pcsx --version"))
             return
 
@@ -205,10 +205,17 @@ class DiskMachines(Machines):
         """Install this checkout's package on one machine after another."""
         deb = build_deb(self.place)
         for node in self.nodes:
-            self._install(deb, [node])
+            self.install_package(deb, [node])
         self.pcsx_release = ""
 
-    def _install(self, deb: Path, nodes: list[str]) -> None:
+    def install_binary(self, binary: Path, nodes: list[str]) -> None:
+        """Install the standalone binary on *nodes*, or upgrade to it."""
+        for node in nodes:
+            shutil.copy(binary, self.folder(node) / "download")
+        self.everywhere("install /host/download /root/pcsx && /root/pcsx install-unit", nodes)
+
+    def install_package(self, deb: Path, nodes: list[str]) -> None:
+        """Install the Debian package on *nodes*, or upgrade to it."""
         for node in nodes:
             shutil.copy(deb, self.folder(node) / "pcsx.deb")
         self.everywhere("dpkg --force-unsafe-io --install /host/pcsx.deb && sync", nodes)
@@ -256,10 +263,16 @@ class VolumeCluster(Cluster):
         self.all_machines = machines
         self.has_witness = has_witness
 
-    def create(self, profile: str = "vm", *, uses_ipv6: bool = False) -> None:
-        """Create the cluster from this checkout's code, with the BMCs as fence devices."""
+    def create(
+        self, profile: str = "vm", *, uses_ipv6: bool = False, binary: Path | None = None
+    ) -> None:
+        """Create the cluster from this checkout's code or from *binary*, and fence with BMCs."""
         machines = self.machines
-        self.all_machines.update_code()
+        if binary is None:
+            self.all_machines.update_code()
+        else:
+            self.all_machines.everywhere("dpkg --purge pcsx")
+            self.all_machines.install_binary(binary, self.all_machines.nodes)
         self.all_machines.everywhere(f"{SPEED_UP}; {TRUST_USERS}")
         for node in machines.nodes:
             (machines.folder(node) / "key").write_bytes(_bootstrap_key(machines))

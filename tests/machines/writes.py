@@ -1,5 +1,6 @@
 """A client that writes numbers, and knows which of them were acknowledged."""
 
+import threading
 import time
 from collections.abc import Callable
 from itertools import count
@@ -21,3 +22,27 @@ class NumberWriter(Visitor):
         if self._write(number):
             self.acknowledged.add(number)
         return number in self.acknowledged
+
+
+class CountingClient(threading.Thread):
+    """Repeats *request* until it is closed, and keeps every error."""
+
+    def __init__(self, request: Callable[[], None]) -> None:
+        super().__init__()
+        self.errors: list[str] = []
+        self.count = 0
+        self._request = request
+        self._is_closed = threading.Event()
+        self.start()
+
+    def run(self) -> None:
+        while not self._is_closed.wait(0.2):
+            self.count += 1
+            try:
+                self._request()
+            except (OSError, AssertionError) as error:
+                self.errors.append(repr(error))
+
+    def close(self) -> None:
+        self._is_closed.set()
+        self.join()
