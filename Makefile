@@ -172,7 +172,7 @@ SOURCES := README.md LICENSE pyproject.toml completions contrib man pcsx
 # An environment of an older Python keeps its links and its modules, for the running daemon.
 install: python
 	./contrib/packaging/pause
-	$(PYTHON) -m venv $(PREFIX)
+	"$$($(PYTHON) -c 'import os, sys; print(os.path.realpath(sys.executable))')" -m venv $(PREFIX)
 	@$(COPY) && $(PREFIX)/bin/python3.15 -m pip install --quiet --disable-pip-version-check "$${copy}[web]"
 	$(PREFIX)/bin/pcsx install-unit
 

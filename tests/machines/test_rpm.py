@@ -10,8 +10,10 @@ import pytest
 from tests.machines import rpms
 from tests.machines.cluster import PATIENT, Cluster
 from tests.machines.playbook_support import PLAYBOOK, Site
+from tests.machines.released_packages import released_rpm
 from tests.machines.rig import Machines, until
 from tests.packaging.builds import build_rpm, later_build
+from tests.released.tree import RELEASED_VERSION
 
 pytestmark = [
     pytest.mark.live,
@@ -56,6 +58,24 @@ def test_rpm_is_installed_upgraded_removed_and_reinstalled(cluster: Cluster, tmp
     upgrade(cluster, second)
     remove(cluster)
     reinstall_with_ansible(cluster, first, second, tmp_path)
+
+
+def test_rpm_of_the_last_release_is_upgraded(cluster: Cluster, tmp_path: Path):
+    released = released_rpm()
+    package = build_rpm(tmp_path)
+    for file in (released, package):
+        shutil.copy(file, cluster.machines.folder("n1"))
+    cluster.run(f"rpm --install /host/{released.name}")
+    start_services(cluster)
+    displace_pacemakers_tools(cluster)
+
+    upgrade(cluster, package)
+
+    # A daemon whose restart had been deferred, and the units of its jobs, would still use these.
+    for environment in ("/usr/lib/pcsx", "/usr/lib/pcsx/0.8/lib/pcsx"):
+        assert RELEASED_VERSION in cluster.run(f"{environment}/bin/python3 -I -m pcsx --version")
+    cluster.run("ls /usr/lib/pcsx/current/lib/*/site-packages/pcsx/__pycache__/cli.*.pyc")
+    remove(cluster)
 
 
 def install(cluster: Cluster, package: Path) -> None:

@@ -87,6 +87,8 @@ def upgrade(cluster: Cluster, deb: Path, figure: Figure) -> None:
     figure("upgrade", "longest time without an answer", client.longest_s)
     assert (cluster.place("nginx"), cluster.run("cat /run/nginx.pid", active)) == (active, server)
     assert cluster.fenced() == []
+    # A daemon of 0.8 whose restart had been deferred would still run its agents from here.
+    cluster.run("test -f /usr/lib/python3/dist-packages/pcsx/agents/invoke.py")
 
 
 @pytest.mark.parametrize("at_once", [False, True])

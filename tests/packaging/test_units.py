@@ -131,8 +131,8 @@ def is_in_maintenance(node: Node) -> bool:
 
 def test_daemon_keeps_its_runtime_through_upgrades_until_it_restarts(node: Node, tmp_path: Path):
     runtime = node.run("realpath /usr/lib/pcsx/current")
-    snapshot = f"find {runtime} -printf '%i %T@ %p\\n' | sort | sha256sum"
-    before = node.run(snapshot)
+    snapshot = f"find {runtime} -type f -printf '%C@ %p\\n' | sort"
+    before = {*node.run(snapshot).splitlines()}
 
     for name in ("second", "third"):
         deb = build_deb(tmp_path / name, later_build(tmp_path / name))
@@ -141,7 +141,7 @@ def test_daemon_keeps_its_runtime_through_upgrades_until_it_restarts(node: Node,
         assert not is_in_maintenance(node)
         node.run("/usr/share/pcsx/hooks unpack")
     assert node.run("realpath /usr/lib/pcsx/current /usr/lib/pcsx/previous").count(runtime) == 0
-    assert node.run(snapshot) == before
+    assert {*node.run(snapshot).splitlines()} ^ before == set()
 
     node.run("dpkg --configure pcsx; pcsx status wait 60")
     assert len(node.run("ls -d /usr/lib/pcsx/$(printf '?%.0s' $(seq 32))").split()) == 2

@@ -90,6 +90,7 @@ def test_debian_package(machine: Callable[[str], str]):
 def test_make_install(machine: Callable[[str], str]):
     printed = machine(
         """
+        /usr/bin/python3 -m venv /opt/pcsx  # as an earlier release has left it
         make -C /tmp/checkout install
         git -C /tmp/checkout status --short
         pcsx demo
