@@ -560,6 +560,14 @@ class LeftRing:
 
 
 @dataclass(frozen=True, slots=True)
+class AskWitnessAboutLease:
+    """Have the witness withhold the lease of the lost *node*; `WitnessGrantAge` answers."""
+
+    asked_ms: int
+    node: int
+
+
+@dataclass(frozen=True, slots=True)
 class ServeForward:
     """Serve the request of a client on *node*; `Forwards.answer` sends the answer."""
 
@@ -629,6 +637,7 @@ Effect = (
     | ServeForward
     | UseIdentity
     | ToWitness
+    | AskWitnessAboutLease
     | FetchSnapshot
     | DiskReturned
 )

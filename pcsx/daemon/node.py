@@ -21,6 +21,7 @@ from pcsx.daemon.contacts.contacts import Contacts
 from pcsx.daemon.contacts.formation import Formation
 from pcsx.daemon.contacts.incoming_connections import IncomingConnections
 from pcsx.daemon.effects import (
+    AskWitnessAboutLease,
     CloseStream,
     Effect,
     LeftRing,
@@ -113,6 +114,7 @@ class Brain:
             LeftRing: life_cycle.left_ring,
             DiskReturned: life_cycle.disk_returned,
             ToWitness: self.contacts.send_to_witness,
+            AskWitnessAboutLease: self.contacts.ask_witness_about_lease,
             FetchSnapshot: self.contacts.fetch,
             ServeForward: self.requests.forwarded,
             RemoteRequest: self.requests.on_remote_request,

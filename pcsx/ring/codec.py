@@ -474,6 +474,7 @@ FRAMES: Final[Codec[frames.ToBrain | frames.ToHeart]] = Codec(
         49: frames.ConfirmTenure,
         50: frames.EndLease,
         51: frames.ReleaseLease,
+        52: frames.RelayGrant,
     },
 )
 """Codec of the frames between heart and brain."""

@@ -26,6 +26,8 @@ from pcsx.ring.messages import (
 
 COMPARE_MS: Final = 300
 """Time in ms for which candidates are collected before one of them gets a pre-vote."""
+WITHHOLD_MS: Final = 1500
+"""For how long a node gets no grants after the DC has asked about it. The DC asks more often."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,6 +82,11 @@ class Witness:
         self._supported_ms = now_ms
         """The latest time at which this witness may have answered a leader."""
 
+        self._began_ms = now_ms
+        self._granted_ms: dict[int, int] = {}
+        """When each node's lease was last renewed here (docs/internals/leases.md)."""
+        self._withheld_until_ms: dict[int, int] = {}
+
     @property
     def _down_ms(self) -> int:
         return self.state.config.timers.down_ms
@@ -93,6 +100,20 @@ class Witness:
     def reenroll(self, config: RingConfig, index: int) -> None:
         """Use *config* after the cluster has enrolled again, possibly after `force-new`."""
         self.state = replace(self.state, config=config, index=index)
+
+    def grant_lease(self, node: int, now_ms: int) -> bool:
+        """Renew the lease of *node*, unless the DC is waiting for its end; return whether it is."""
+        if now_ms < self._withheld_until_ms.get(node, 0):
+            return False
+        self._granted_ms[node] = now_ms
+        return True
+
+    def withhold_lease(self, node: int, now_ms: int) -> int:
+        """Stop renewing the lease of *node* for a while; return the last renewal's age in ms."""
+        self._withheld_until_ms[node] = now_ms + WITHHOLD_MS
+
+        # Grants are not stored, so one may have been given just before a restart.
+        return now_ms - self._granted_ms.get(node, self._began_ms)
 
     def receive(
         self, sender: int, boot: int, message: LogMessage, now_ms: int

@@ -17,7 +17,7 @@ from typing import Any, Final
 
 from pcsx.daemon import events
 from pcsx.daemon.contacts.move_check import explain_move_refusal
-from pcsx.daemon.effects import Effect
+from pcsx.daemon.effects import AskWitnessAboutLease, Effect
 from pcsx.daemon.joining.announcements import Announcer
 from pcsx.daemon.joining.key_recovery import (
     KeyRecovery,
@@ -41,6 +41,7 @@ from pcsx.daemon.life_cycle import LifeCycle
 from pcsx.daemon.member.member import Member
 from pcsx.daemon.ports.dialogue import StreamEvent
 from pcsx.daemon.ports.member import ReplyCallback
+from pcsx.daemon.ports.part import WitnessGrantAge, WitnessGranted
 from pcsx.daemon.witness.line import (
     Enrolled,
     Enrolment,
@@ -180,6 +181,7 @@ class Contacts:
         voters = member.ring.log.voters
         witness_config = voters.newest if voters.newest.witness is not None else voters.config
         committed = (member.config_index, config)
+        self.line.renews_lease = member.lease_keeper.lease.is_limited
         return effects + self._apply_witness_results(
             self.line.poll(witness_config, committed, member.boot.counter, now), now
         )
@@ -474,6 +476,10 @@ class Contacts:
         """Send a message of the log to the witness."""
         return list(self.line.send(effect.payload))
 
+    def ask_witness_about_lease(self, effect: AskWitnessAboutLease, _now: Now) -> list[Effect]:
+        """Ask the witness for how long it has not renewed a lost node's lease."""
+        return self.line.ask_about_lease(effect.node, effect.asked_ms)
+
     def _apply_witness_results(self, results: list[LineEffect], now: Now) -> list[Effect]:
         effects: list[Effect] = []
         member = self._life_cycle.member
@@ -482,6 +488,9 @@ class Contacts:
                 case WitnessMessage(payload):
                     if member:
                         effects += member.on_witness_message(payload, now)
+                case WitnessGranted() | WitnessGrantAge():
+                    if member:
+                        effects += member.parts.publish(result, now)
                 case WitnessReachability(is_reachable):
                     if member:
                         effects += member.set_witness_reachable(is_reachable, now)

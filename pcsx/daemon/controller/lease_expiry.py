@@ -9,17 +9,23 @@ from dataclasses import field
 from typing import Final
 
 from pcsx.common.lean import dataclass
-from pcsx.daemon.effects import Effect
+from pcsx.daemon.effects import AskWitnessAboutLease, Effect
 from pcsx.daemon.ports.member import MemberPort
-from pcsx.daemon.ports.part import BecameLeader, MemberPart, MessageHandler, NewsHandler
+from pcsx.daemon.ports.part import (
+    BecameLeader,
+    MemberPart,
+    MessageHandler,
+    NewsHandler,
+    WitnessGrantAge,
+)
 from pcsx.daemon.ports.proposals import Proposals
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.lease_proof import find_sufficient_lease
 from pcsx.daemon.state.lease_records import LeaseExpired, LeaseRecord
 from pcsx.daemon.state.messages import GrantQuery, GrantReport, NodeStatus, ShortStatus
 from pcsx.daemon.state.takeover_wait import add_drift_margin
+from pcsx.ring.config import WITNESS
 from pcsx.ring.port import Quorum, Regular, SendFrame
-from pcsx.ring.quorum import Voters
 from pcsx.ring.transport.frames import AskGrantAges, GrantAges, ReachReason
 from pcsx.text.released_texts import cluster_author
 from pcsx.values import Now
@@ -79,6 +85,7 @@ class LeaseExpiry(MemberPart):
             BecameLeader: lambda _news, now: self._look_soon(now),
             LeaseRecord: lambda _record, now: self._look_soon(now),
             GrantAges: self._on_ages,
+            WitnessGrantAge: self._on_witness_answer,
         }
 
     @property
@@ -98,8 +105,7 @@ class LeaseExpiry(MemberPart):
         return max(expired_ms, self._earliest_takeover_ms(node)) + ANSWER_MS
 
     def _on_quorum(self, quorum: Quorum, now: Now) -> list[Effect]:
-        state = self._cluster_state
-        if not (quorum.quorate or Voters(state.config).have_quorum(state.members)):
+        if not (quorum.quorate or quorum.votes >= quorum.needed > 0):
             self._majority_since_ms = None
         elif self._majority_since_ms is None:
             self._majority_since_ms = now.ms
@@ -175,7 +181,15 @@ class LeaseExpiry(MemberPart):
 
         message = GrantQuery(state.me, state.term, now.ms, tuple(records))
         self._query = _Query(message, records)
-        return self._member_port.multicast(message, now)
+        witness_questions = [AskWitnessAboutLease(now.ms, node) for node in records]
+        return [*witness_questions, *self._member_port.multicast(message, now)]
+
+    def _on_witness_answer(self, answer: WitnessGrantAge, now: Now) -> list[Effect]:
+        query = self._query
+        if query is None or answer.asked_ms != query.message.asked_ms:
+            return []
+        ages = ((answer.node, answer.age_ms),)
+        return self._on_report(WITNESS, GrantReport(query.message, ages), now)
 
     def _on_report(self, sender: int, report: GrantReport, now: Now) -> list[Effect]:
         # An answer that was measured before this query would hide the grants in between.

@@ -34,12 +34,14 @@ from pcsx.daemon.ports.part import (
     MemberPart,
     MessageHandler,
     NewsHandler,
+    WitnessGranted,
 )
 from pcsx.daemon.ports.proposals import Proposals
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.lease_proof import list_uncovered
 from pcsx.daemon.state.lease_records import LeaseRecord
 from pcsx.daemon.state.messages import LeaseRequest
+from pcsx.ring.config import WITNESS
 from pcsx.ring.feature_levels import NODE_LEASES
 from pcsx.ring.port import ConfigCommitted, Note, Priority, Quorum, Regular, SendFrame
 from pcsx.ring.quorum import weights
@@ -49,6 +51,7 @@ from pcsx.ring.transport.frames import (
     LeaseCommand,
     LeaseReport,
     ReachReason,
+    RelayGrant,
     ReleaseLease,
 )
 from pcsx.values import Now
@@ -107,6 +110,7 @@ class LeaseKeeper(MemberPart):
         self._covered: CoverResources | None = None
         self._awaits_coverage = False
         self._grantees: tuple[int, ...] = ()
+        self._has_witness_granted = False
 
         self._services = _Services.RUNNING
         self._frozen_ms = 0
@@ -138,6 +142,7 @@ class LeaseKeeper(MemberPart):
             BecameLeader: self._update_soon,
             LeaseRecord: self._update_soon,
             LeaseReport: self._on_report,
+            WitnessGranted: self._on_witness_grant,
             CoverageChecked: self._on_coverage,
             ServicesDiscarded: self._on_discarded,
         }
@@ -256,8 +261,14 @@ class LeaseKeeper(MemberPart):
         if options.no_quorum_policy is not QuorumPolicy.STOP:
             return False
 
-        # Each of two voters would lose its lease with the other. A witness grants none.
-        return len(weights(state.config)) >= 3 and state.config.witness is None
+        # Each of two voters would lose its lease with the other.
+        if len(weights(state.config)) < 3:
+            return False
+
+        # So might a node whose witness runs release 0.8, which grants nothing.
+        record = state.ledger.leases.get(state.me)
+        has_relied_on_witness = record is not None and WITNESS in dict(record.weights)
+        return state.config.witness is None or self._has_witness_granted or has_relied_on_witness
 
     @property
     def _gaps(self) -> tuple[tuple[str, LeaseGap], ...]:
@@ -395,10 +406,20 @@ class LeaseKeeper(MemberPart):
         self._was_deserted = reasons == {ReachReason.LEFT}
         return self._grant_to_members() + self._update_soon(None, now)
 
+    def _on_witness_grant(self, granted: WitnessGranted, now: Now) -> list[Effect]:
+        if self.lease.report is None:
+            return []
+
+        effects: list[Effect] = [SendFrame(RelayGrant(granted.stamp_ms))]
+        if not self._has_witness_granted:
+            self._has_witness_granted = True
+            effects += self._on_settings(granted, now)
+        return effects
+
     def _grant_to_members(self) -> list[Effect]:
         """Have the heart renew the leases of the members, and of no other node."""
         state = self._cluster_state
-        grantees = state.members if self._is_enabled or state.ledger.leases else ()
+        grantees = state.members if state.config.level >= NODE_LEASES else ()
         if grantees == self._grantees:
             return []
 

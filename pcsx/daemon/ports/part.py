@@ -73,5 +73,21 @@ class StatusStored:
 
 
 @dataclass(frozen=True, slots=True)
+class WitnessGranted:
+    """The witness has echoed this node's clock stamp, which renews the node's lease."""
+
+    stamp_ms: int
+
+
+@dataclass(frozen=True, slots=True)
+class WitnessGrantAge:
+    """The witness's answer to the query of *asked_ms*: it has not renewed the lease of *node*."""
+
+    asked_ms: int
+    node: int
+    age_ms: int
+
+
+@dataclass(frozen=True, slots=True)
 class BecameLeader:
     """This node has become the Raft leader."""

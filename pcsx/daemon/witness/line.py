@@ -15,6 +15,7 @@ from typing import Final
 from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.ports.dialogue import Credentials, Dialogue, DialogueEnd, StreamEvent
+from pcsx.daemon.ports.part import WitnessGrantAge, WitnessGranted
 from pcsx.errors import Failed
 from pcsx.ring.config import RingConfig, WitnessConfig
 from pcsx.ring.transport.first_trust import Token
@@ -23,6 +24,8 @@ from pcsx.text.listing import listed
 from pcsx.values import Now
 
 PING_MS: Final = 1_000
+RENEWALS_PER_TIMEOUT: Final = 8
+"""How often a node with a lease pings the witness within one failure timeout."""
 ENROLL_MS: Final = 10_000
 RETRY_MS: Final = (500, 1_000, 2_000, 5_000)
 
@@ -55,7 +58,7 @@ class EnrolmentRefused:
     error: Failed
 
 
-type LineEffect = Effect | WitnessMessage | WitnessReachability
+type LineEffect = Effect | WitnessMessage | WitnessReachability | WitnessGranted | WitnessGrantAge
 
 
 class WitnessLine:
@@ -68,6 +71,8 @@ class WitnessLine:
         """Whether the witness is connected and responding."""
         self.fault = ""
         """Why the witness is unreachable, as a sentence."""
+        self.renews_lease = False
+        """Whether this node has a lease, which may depend on the witness alone."""
         self._witness: WitnessConfig | None = None
         self._dialogue: Dialogue | None = None
         self._tries = 0
@@ -120,9 +125,16 @@ class WitnessLine:
             )
 
         if self.is_reachable and now.ms >= self._ping_ms:
-            self._ping_ms = now.ms + PING_MS
-            effects += self._dialogue.ask({"ask": "ping"})
+            renewal_ms = config.timers.down_ms // RENEWALS_PER_TIMEOUT
+            self._ping_ms = now.ms + (min(PING_MS, renewal_ms) if self.renews_lease else PING_MS)
+            effects += self._dialogue.ask({"ask": "ping", "stamp": now.ms})
         return effects
+
+    def ask_about_lease(self, node: int, asked_ms: int) -> list[Effect]:
+        """Ask when the witness has last renewed the lease of *node*, if it is connected."""
+        if not self.is_reachable or self._dialogue is None:
+            return []
+        return self._dialogue.ask({"ask": "ping", "lost": node, "asked_ms": asked_ms})
 
     def drop(self) -> list[Effect]:
         """Close the connection, because this node is no longer in a cluster."""
@@ -188,6 +200,12 @@ class WitnessLine:
             self._tries = 0
             self._ping_ms = now.ms
             return [WitnessReachability(True)]
+
+        match message:
+            case {"grant": int(stamp_ms)} if 0 < stamp_ms <= now.ms:
+                return [WitnessGranted(stamp_ms)]
+            case {"lost": int(node), "asked_ms": int(asked_ms), "age_ms": int(age_ms)}:
+                return [WitnessGrantAge(asked_ms, node, age_ms)]
         return []
 
     def _schedule_reconnect(self, fault: str, now: Now) -> list[LineEffect]:

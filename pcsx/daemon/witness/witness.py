@@ -245,11 +245,25 @@ class WitnessServer:
                 case "config" if client.node:
                     return self._configure(client, message, now_ms)
                 case "ping" if client.node:
-                    return list(self._send(stream, {"pong": True}))
+                    return list(self._send(stream, self._answer_ping(client, message, now_ms)))
         except ValueError, KeyError, TypeError, AttributeError, StopIteration:
             pass
 
         return [*self._send(stream, error_answer(PeerError.UNKNOWN_QUESTION)), *self._close(stream)]
+
+    def _answer_ping(
+        self, client: _Client, message: Mapping[str, object], now_ms: int
+    ) -> dict[str, object]:
+        """Answer a ping. It may ask for a grant, or about the grants to a lost node."""
+        witness = self._voters[client.cluster].witness
+        answer: dict[str, object] = {"pong": True}
+        if "stamp" in message and witness.grant_lease(client.node, now_ms):
+            answer["grant"] = natural(message["stamp"])
+
+        if "lost" in message and witness.state.config.has(node := natural(message["lost"])):
+            age_ms = witness.withhold_lease(node, now_ms)
+            answer |= {"lost": node, "asked_ms": natural(message["asked_ms"]), "age_ms": age_ms}
+        return answer
 
     def _enroll(
         self, stream: int, client: _Client, message: Mapping[str, object], now_ms: int

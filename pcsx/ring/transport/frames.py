@@ -364,6 +364,13 @@ class GrantLeases:
 
 
 @dataclass(frozen=True, slots=True)
+class RelayGrant:
+    """The witness, which has no heart, has echoed this node's *stamp_ms* to the brain."""
+
+    stamp_ms: int
+
+
+@dataclass(frozen=True, slots=True)
 class InheritLease:
     """Take charge of the filters for the *boot* of *node*. They have *until_ms* and *owner*."""
 
@@ -411,6 +418,7 @@ ToHeart = (
     | Guard
     | AskDirect
     | GrantLeases
+    | RelayGrant
     | AskGrantAges
     | LeaseCommand
 )

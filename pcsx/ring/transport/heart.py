@@ -11,7 +11,7 @@ from collections.abc import Callable
 from itertools import count
 
 from pcsx.ring.codec import Malformed
-from pcsx.ring.config import MAX_NODES, RingConfig
+from pcsx.ring.config import MAX_NODES, WITNESS, RingConfig
 from pcsx.ring.feature_levels import FEATURES, Range
 from pcsx.ring.port import Note
 from pcsx.ring.transport.failure_detector import Detector
@@ -28,6 +28,7 @@ from pcsx.ring.transport.frames import (
     Guard,
     HeartStats,
     LeaseCommand,
+    RelayGrant,
     ToHeart,
     Transmit,
     Unconfigure,
@@ -204,6 +205,8 @@ class Heart:
                 out += self._watchdog.on_command(frame, now_ms, self._brain_heard_ms)
             case GrantLeases(nodes) if ring is not None:
                 ring.grants.grantees = frozenset(nodes)
+            case RelayGrant(stamp_ms):
+                self._leaseholder.record_grant(WITNESS, stamp_ms)
             case AskGrantAges(nodes=nodes) if ring is not None:
                 out.append(ReportToBrain(GrantAges(frame, ring.grants.measure_ages(nodes, now_ms))))
             case _ if ring is not None and isinstance(frame, LeaseCommand):

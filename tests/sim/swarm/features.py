@@ -100,7 +100,7 @@ FEATURES: Final = (
                       "last-man-standing", "allow-downscale", "options", *_NODE_REMOVALS),
             rewrite=lambda text: text.replace(xml.POWER, ""), recovery_ms=20_000),
     # A machine whose clock stands still keeps the rest of its lease.
-    Feature("leases", share=0.4, needs=(THREE_OR_MORE,), excludes=("stand",),
+    Feature("leases", share=0.4, needs=((*THREE_OR_MORE, "witness"),), excludes=("stand",),
             before_boot=set_up.provide_filters),
     Feature("watchdog", share=0.08, arguments={"watchdog_ms": 5000}, needs_power_on=True),
     Feature("discovered-watchdog", share=0.5, needs=(("watchdog-fencing",),),
