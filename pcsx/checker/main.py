@@ -31,7 +31,9 @@ from pcsx.cib.resources.health_checks import (
     ConfiguredCheck,
     configured,
 )
+from pcsx.cib.state.status import LEASE
 from pcsx.client import Client
+from pcsx.common.lease_model import LeaseStatus
 from pcsx.errors import Failed, NoCluster, NoQuorum, NotAuthorised, PcsxError
 from pcsx.pe.health.checks import (
     count_failed_checks,
@@ -48,6 +50,7 @@ from pcsx.protocol import Cleanup, FailResource, GetCib, GetStatus, NextChange, 
 from pcsx.system.files import write_atomically
 from pcsx.system.polling import wait_until
 from pcsx.system.unhealthy_ports import explain_unhealthy_port
+lazy from pcsx.cib.resources.lease_coverage import read_lease_coverage
 lazy from pcsx.pe.health.check_recovery import can_recovery_help, exhausted_nodes, should_move_now
 
 ALIVE_S: Final = 5.0
@@ -204,10 +207,16 @@ class Checker:
             name: value for name, value in node.attrs.items() if name.startswith(RESULT_PREFIX)
         }
 
+        # A frozen service fails every check, and would be restarted as soon as it has resumed.
+        is_paused = node.attrs.get(LEASE) in (LeaseStatus.PAUSED, LeaseStatus.REQUESTED)
+        paused = read_lease_coverage(cib).filtered if is_paused else {}
+
         tasks = set()
         for entry in configured(cib):
             if entry.check.is_of_network:
                 tasks.add(CheckTask(entry.check))
+            elif entry.resource in paused:
+                continue
             elif (call := steady_since(work, entry, node)) is not None:
                 service = instances_on(work, entry, node)[0]
                 is_guarded = is_guest(service) and not entry.check.is_warning_only

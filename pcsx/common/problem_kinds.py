@@ -160,6 +160,11 @@ NO_FENCE_DEVICE = _kind("no-fence-device", "fencing-setup", "warning", NO_DEVICE
     "Fencing is required, so no resource starts until a fence device exists.")
 DOWN_WITHOUT_DEVICE = _kind("down-without-device", "fencing-setup", "critical", NO_DEVICE_HINT,
     "Services are down, because fencing is required and no fence device exists.")
+NOT_COVERED_BY_LEASE = _kind("not-covered-by-lease", "fencing-setup", "warning",
+    "pcsx stonith list",
+    "A node's services need fencing to fail over, and there is no fence device or watchdog.")
+SERVICES_PAUSED = _kind("services-paused", "fencing-setup", "critical", "pcsx quorum status",
+    "A node has lost its lease, and has frozen its services until it has quorum again.")
 DEVICES_DISABLED = _kind("devices-disabled", "fencing-setup", "warning",
     "pcsx stonith enable {resources}",
     "All fence devices are disabled, so no lost node can be fenced.")

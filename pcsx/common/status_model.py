@@ -87,6 +87,10 @@ class FencingSummary(TypedDict):
     """Whether Pacemaker has found sbd running, with which it needs no fence device."""
     all_duplicable: NotRequired[bool]
     """Whether all services have `requires=nothing`, and so fail over without fencing."""
+    has_leases: NotRequired[bool]
+    """Whether the expiry of a lost node's lease can stand in for fencing."""
+    needs_hardware: NotRequired[list[str]]
+    """With `has_leases`, the primitives whose agents still need a fence device or a watchdog."""
     last_done_s: NotRequired[int]
     device_faults: NotRequired[list[DeviceFault]]
     open: NotRequired[list[FencingCase]]
@@ -227,6 +231,12 @@ class NodeDetails(TypedDict, total=False):
     """What is wrong with its copy of the replicated log."""
     tools: str
     """Why its agents cannot run `crm_attribute` and the other tools."""
+    lease: str
+    """`requested`, `held`, `paused` or `withdrawn`; empty if it can hold no lease."""
+    lease_gaps: dict[str, str]
+    """The primitives that may be active on it and that its lease does not cover, with the cause:
+    `agent`, `kernel`, `network-file-system`, `foreign-processes` or `not-restarted`.
+    """
     watchdog_ms: int
     watchdog_bites: bool
     """Whether it stops its services when it loses quorum, or else is reset by its watchdog."""
@@ -289,6 +299,10 @@ class PrimitiveNotes(TypedDict, total=False):
     health_severity: ProblemSeverity
     replica: ReplicaState
     """What an instance of a replicated service reports, unless it has failed or is changing."""
+    takeover: Literal["lease", "fencing"]
+    """What its start on another node would wait for. Only a cluster with leases says so."""
+    takeover_why: str
+    """Why its node's lease is not enough."""
     serves_reads: bool
     """Whether it is a replica within its lag limit, if its database has such a limit."""
 

@@ -83,6 +83,8 @@ class FencingFacts(NamedTuple):
     """Oldest first."""
     shared_switch: str = ""
     """Describes a BMC or outlet that is configured for the target and for another node."""
+    has_lease: bool = False
+    """Whether its lease covers all that is running on it, so that its loss needs no fencing."""
     watchdog_health: WatchdogHealth = WatchdogHealth()
     """What the target reports about its watchdog, if fencing is meant to rely on that."""
 
@@ -105,7 +107,7 @@ class FenceGrader:
 
     @property
     def usable_levels(self) -> list[list[str]]:
-        """Return the levels that a member is configured to use. A watchdog needs no device."""
+        """Return the levels that a member is configured to use. A lease needs no device."""
         usable = [
             list(level)
             for level in self._facts.levels
@@ -114,7 +116,7 @@ class FenceGrader:
                 for executor in self._facts.executors
             )
         ]
-        return [*usable, []] if self._facts.has_watchdog else usable
+        return [*usable, []] if self._facts.has_watchdog or self._facts.has_lease else usable
 
     def assess(self) -> Assessment:
         """Return the grade of the target's fencing, with its reason.
@@ -130,6 +132,8 @@ class FenceGrader:
         watchdog = self._facts.watchdog_health
         if self._facts.has_watchdog and watchdog.tested_s:
             return Assessment(Grade.TESTED, tested_s=watchdog.tested_s)
+        if self._facts.has_lease:
+            return CHECKED
         if watchdog.fault and not self._facts.levels:
             why = f"its watchdog {FAULT_TEXTS[watchdog.fault]}"
             return Assessment(Grade.FAILS, why, STATUS_COMMAND)

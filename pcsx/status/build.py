@@ -65,6 +65,7 @@ from pcsx.status.check_status import check_objects
 from pcsx.status.deploy_problems import find_rolled_back
 from pcsx.status.fencing_limits import limits_object
 from pcsx.status.guest_status import migration_objects
+from pcsx.status.leases import add_takeover_rules
 from pcsx.status.pacemaker_problems import find_ignored_resources
 from pcsx.status.problems import problems
 from pcsx.status.readers import add_readers
@@ -202,6 +203,7 @@ def _add_resource_health(status: Status, work: WorkingSet, live: DaemonFacts | N
     """Add what the services and their agents report to the resources in *status*."""
     add_service_health(leaves(status["resources"]), work)
     add_readers(leaves(status["resources"]), work)
+    add_takeover_rules(leaves(status["resources"]), status["nodes"])
 
     unmonitored = {
         node["name"]

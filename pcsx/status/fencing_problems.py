@@ -8,6 +8,7 @@ from pcsx.common.problems import Problem, new_problem
 from pcsx.common.status_model import Status, StatusNode, leaves
 from pcsx.readiness.watchdogs import describe_device_fault
 from pcsx.status.expected_resources import stopped_resources
+from pcsx.status.leases import uncovered_service_problems
 
 
 def fencing_setup_problems(status: Status) -> Iterator[Problem]:
@@ -26,7 +27,9 @@ def fencing_setup_problems(status: Status) -> Iterator[Problem]:
     if has_no_method and timeout_ms and awaits_quorum:
         return
 
-    if has_no_method:
+    if _lacks_device(status) and fencing.get("has_leases") and not timeout_ms:
+        yield from uncovered_service_problems(status)
+    elif has_no_method and not fencing.get("has_leases"):
         yield _no_method_problem(status)
     elif not fencing["required"]:
         yield _fencing_off_problem(status)
@@ -83,6 +86,8 @@ def _no_method_problem(status: Status) -> Problem:
 
 def _fencing_off_problem(status: Status) -> Problem:
     text = "Fencing is off, so a node failure can corrupt data."
+    if status["cluster"]["fencing"].get("has_leases"):
+        text = "Fencing is off, so a service that no lease covers can run twice."
     if status["cluster"].get("freezes_alone"):
         text = (
             "Fencing is off, so services will not fail over between the two nodes. Add a fence "
@@ -93,7 +98,7 @@ def _fencing_off_problem(status: Status) -> Problem:
     # Enabling fencing without a device would end all starts and recovery.
     fencing = status["cluster"]["fencing"]
     has_watchdog = _has_armed_watchdog(status) and fencing.get("watchdog_timeout_ms")
-    can_fence = fencing["devices"] or has_watchdog
+    can_fence = fencing["devices"] or has_watchdog or fencing.get("has_leases")
     return new_problem(kinds.FENCING_OFF if can_fence else kinds.NO_FENCING, text)
 
 

@@ -27,6 +27,7 @@ from pcsx.status.fencing_status import lone_node_problems
 from pcsx.status.guest_status import migration_problem
 from pcsx.status.holds import hold_problems
 from pcsx.status.job_problems import job_problems
+from pcsx.status.leases import lease_problems
 from pcsx.status.node_problems import node_problems
 from pcsx.status.pacemaker_problems import pacemaker_problems
 from pcsx.status.replica_problems import replica_problems
@@ -94,6 +95,7 @@ def _find_problems(status: Status) -> Iterator[Problem]:
 
     yield from blocked_lock_problems(status)
     yield from uncovered_node_problems(status)
+    yield from lease_problems(status)
     yield from map(migration_problem, status["migrations"])
     yield from ticket_problems(status)
     yield from deploy_problems(status)

@@ -14,8 +14,10 @@ from lxml import etree
 
 from pcsx.cib.changes.patch import diff
 from pcsx.cib.document import SECTIONS, Cib
+from pcsx.cib.edit.properties import set_properties
 from pcsx.cib.nodes.scsi_keys import use_names, with_numbered_keys
 from pcsx.cib.pacemaker.upgrade import upgraded
+from pcsx.cib.properties.attributes import property_of
 from pcsx.cib.properties.options import CLUSTER
 from pcsx.cib.validation.change_check import check_cib
 from pcsx.cib.validation.unsupported_agents import is_sbd_device, limitation_of_resource
@@ -70,6 +72,13 @@ def take_over(cib: Cib) -> tuple[Cib, list[TakeoverRow]]:
             TakeoverRow(f"{device.tag} {device.get('id')}", CHANGED, why) for device in numbered
         ]
         imported = imported.edited(use_names)
+
+    # Its administrators expect a lost node to be powered off before anything starts elsewhere.
+    is_from_pacemaker = property_of(imported, "cluster-uuid") is None
+    if is_from_pacemaker and imported.tree.find(".//primitive[@class='stonith']") is not None:
+        why = "set to false, so that every takeover still waits for a fence device"
+        rows.append(TakeoverRow("property lease-fencing", CHANGED, why))
+        imported = set_properties(imported, {"lease-fencing": "false"})
 
     if cib.tree.find("status/node_state") is not None:
         rows.append(TakeoverRow("status", CHANGED, "omitted; nodes are probed again"))

@@ -9,6 +9,7 @@ from pcsx.daemon.fencing.known_devices import KnownDevices
 from pcsx.daemon.fencing.power_watch import cuts_power
 from pcsx.daemon.readiness.fence_evidence import fencing_checksum
 from pcsx.daemon.state.cluster_state import ClusterState
+from pcsx.daemon.state.lease_proof import find_sufficient_lease
 from pcsx.daemon.state.readiness_reports import read_fence_evidence
 from pcsx.daemon.state.takeover_wait import is_watchdog_usable
 from pcsx.daemon.state.watchdog_attribute import PAUSED
@@ -71,6 +72,7 @@ def fencing_facts(
         evidence=evidence,
         basis=fencing_checksum(known, name) if evidence else "",
         history=[*_past_fencings(state, target)],
+        has_lease=find_sufficient_lease(state, target) is not None,
         watchdog_health=watchdog_health if wanted_ms else WatchdogHealth(),
     )
 

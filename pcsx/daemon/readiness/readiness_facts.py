@@ -15,6 +15,7 @@ from pcsx.daemon.fencing.known_devices import KnownDevices
 from pcsx.daemon.readiness.fencing_facts import fencing_facts
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.extra_copies import extra_copies_of
+from pcsx.daemon.state.lease_proof import find_sufficient_lease
 from pcsx.daemon.state.reach_reports import reachability_of
 from pcsx.daemon.state.readiness_reports import (
     NO_VOTE,
@@ -64,7 +65,9 @@ def readiness_facts(
         for resource, state in replicas_on(cluster_state.node_table.nodes[id]).items():
             replicas.setdefault(resource, {})[name] = state
     basis = readiness_basis(cib)
-    can_fence = known.devices.devices or known.devices.watchdog_timeout_ms
+    can_fence = (
+        known.devices.devices or known.devices.watchdog_timeout_ms or cluster_state.has_leases
+    )
     return {
         "nodes": [*map(analyse_loss, names)],
         "faults": {names[id]: faults for id, faults in recovery.faults.items()},
@@ -136,7 +139,7 @@ def _recovery_facts(state: ClusterState, takeover: Takeover) -> RecoveryFacts:
     nodes = state.node_table.nodes
 
     def needs_confirmation(id: int) -> bool:
-        if state.declarations.covers_all_services:
+        if state.declarations.covers_all_services or find_sufficient_lease(state, id):
             return False
         if id in voters.pair:
             return state.freezes_alone

@@ -12,7 +12,10 @@ from contextlib import suppress
 from pcsx.cib.nodes.fence_reach import covering
 from pcsx.cib.nodes.fencing import Devices
 from pcsx.cib.nodes.remote import NodeKind
+from pcsx.cib.resources.lease_coverage import read_lease_coverage
+from pcsx.cib.state.status import LEASE, LEASE_GAPS
 from pcsx.common.fencing_hardware import WATCHDOG_HEALTH, WatchdogHealth
+from pcsx.common.lease_model import LeaseGap, decode_gaps
 from pcsx.common.status_model import (
     AlertFault,
     DaemonCluster,
@@ -34,6 +37,7 @@ from pcsx.daemon.fencing.lease_cases import is_expired_lease
 from pcsx.daemon.state.absent_power import reported_power
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.extra_copies import extra_copies_of
+from pcsx.daemon.state.lease_proof import list_uncovered_on
 from pcsx.daemon.state.ledger import Fencing
 from pcsx.daemon.state.node_states import ALERT_FAULTS, FENCE_FAULTS, LOG
 from pcsx.daemon.state.readiness_reports import WAITS
@@ -213,6 +217,8 @@ def fencing_summary(
         "required": cluster_state.options.fencing_enabled,
         "devices": devices,
         "all_duplicable": cluster_state.declarations.covers_all_services,
+        "has_leases": cluster_state.has_leases,
+        "needs_hardware": _list_needing_hardware(cluster_state),
         "watchdog_timeout_ms": watchdog_timeout_ms,
         "last_done_s": last_success_s,
         "device_faults": [*device_faults(cluster_state)],
@@ -223,6 +229,23 @@ def fencing_summary(
         ],
         "solo": _solo_of(cluster_state),
     }
+
+
+def _list_needing_hardware(cluster_state: ClusterState) -> list[str]:
+    if not cluster_state.has_leases:
+        return []
+    return sorted(read_lease_coverage(cluster_state.ledger.replica.cib).uncovered)
+
+
+def _describe_gaps(
+    cluster_state: ClusterState, node: int, attributes: Mapping[str, str]
+) -> dict[str, str]:
+    """Return why the lease of *node* does not cover each of the resources that it does not."""
+    if LEASE not in attributes:
+        return {}
+    reported = decode_gaps(attributes.get(LEASE_GAPS, ""))
+    uncovered = list_uncovered_on(cluster_state, node)
+    return {id: reported.get(id, LeaseGap.AGENT).value for id in uncovered}
 
 
 def unresolved_failures(cluster_state: ClusterState) -> list[tuple[Fencing, int]]:
@@ -311,6 +334,8 @@ def nodes_of(cluster_state: ClusterState) -> list[DaemonNode]:
                 "tools": attributes.get(TOOLS, ""),
                 "agent_health": lines_in(attributes),
                 "health_fields": fields_in(attributes),
+                "lease": attributes.get(LEASE, ""),
+                "lease_gaps": _describe_gaps(cluster_state, node.id, attributes),
                 "watchdog_ms": watchdog_ms,
                 "watchdog_bites": resets_without_quorum,
                 "watchdog_paused": attributes.get(WATCHDOG) == PAUSED,

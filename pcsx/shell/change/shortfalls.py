@@ -20,6 +20,7 @@ from pcsx.common.problem_kinds import NO_DEVICE_HINT
 from pcsx.common.status_model import StatusMigration
 from pcsx.errors import Finding, Severity
 from pcsx.pe.actions.fencing_orders import describe_missing_fencing
+from pcsx.pe.assign.leases import lacks_fencing
 from pcsx.pe.model import Primitive, Role, WorkingSet
 from pcsx.pe.read.working_set import working_set
 from pcsx.shell.core.wanted import Expectation, WantedState
@@ -184,7 +185,7 @@ class Shortfalls:
         if not running:
             return _error(id, f"is still running on: {', '.join(nodes)}") if nodes else None
 
-        if not nodes and work.options.fencing_enabled and not work.fencing_available:
+        if not nodes and any(lacks_fencing(work, instance) for instance in instances):
             why = f"fencing is required, but {describe_missing_fencing(work)}"
             hint = NO_DEVICE_HINT
             if work.options.watchdog_timeout_ms:

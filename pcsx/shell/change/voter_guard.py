@@ -5,9 +5,8 @@ This is no error, because replacing a node or the witness passes through that st
 
 from collections.abc import Collection, Iterable, Mapping
 
-from pcsx.cib.document import Cib
 from pcsx.cib.properties.cluster_options import QuorumPolicy, cluster_options
-from pcsx.protocol import QuorumInfo
+from pcsx.protocol import GetStatus, QuorumInfo
 from pcsx.replies import VoterSummary
 from pcsx.shell.context import CommandContext
 from pcsx.text.listing import listed
@@ -47,7 +46,7 @@ def guard_voters(
             votes[name] = count
 
     is_two_node = len(votes) == 2 and len(set(votes.values())) == 1
-    if is_two_node and (loss := _describe_loss(run.cib())):
+    if is_two_node and (loss := _describe_loss(run)):
         run.warn(
             f"with only {listed([*votes])} voting, {loss}. Add a third node, or a witness with "
             "pcsx quorum witness add",
@@ -70,15 +69,19 @@ def _votes_after_change(node: VoterSummary, settings: Mapping[str, str]) -> int 
     return node["owed"] if node["present"] else 0
 
 
-def _describe_loss(cib: Cib) -> str:
-    """Return what stops working if the cluster of *cib* has only two voters, or ""."""
+def _describe_loss(run: CommandContext) -> str:
+    """Return what stops working if the cluster has only two voters, or ""."""
+    cib = run.cib()
     options = cluster_options(cib)
     if not options.fencing_enabled:
         runs_alone = options.unsafe_two_node and options.no_quorum_policy is QuorumPolicy.IGNORE
         runs_alone |= read_declarations(cib).covers_all_services
         return "" if runs_alone else "services will not fail over, because fencing is off"
     if not options.watchdog_timeout_ms:
-        return ""
+        if devices_of(cib).devices:
+            return ""
+        has_leases = run.source.call(GetStatus())["cluster"]["fencing"].get("has_leases")
+        return "leases will stop working, and no service will be started" if has_leases else ""
     if devices_of(cib).devices:
         return "watchdog fencing will stop working, and failover will depend on the fence devices"
     return "watchdog fencing will stop working, and services will not fail over"

@@ -16,7 +16,7 @@ from pcsx.shell.base.called import is_called
 from pcsx.shell.output.readiness import hint_lines, table_lines
 from pcsx.shell.output.service_details import service_lines
 from pcsx.status.expected_resources import expected_to_run, is_running
-from pcsx.text.listing import counted
+from pcsx.text.listing import counted, listed
 lazy from pcsx.catalog.tables import COMMAND_AGENTS
 lazy from pcsx.common.problems import Problem
 lazy from pcsx.common.status_model import (
@@ -27,6 +27,7 @@ lazy from pcsx.common.status_model import (
     StatusResource,
     StatusTicket,
 )
+lazy from pcsx.status.leases import explain_need_for_fencing
 
 PROBLEMS_MAX: Final = 10
 """The maximum number of problems in the short form; `--full` shows all."""
@@ -438,6 +439,10 @@ def _fencing_text(fencing: FencingSummary, *, uses_watchdogs: bool) -> str:
     elif fencing.get("watchdog_timeout_ms"):
         text = f"{text} and watchdogs" if devices else "watchdog fencing"
 
+    if fencing.get("has_leases"):
+        has_hardware = devices or fencing.get("watchdog_timeout_ms")
+        text = f"{text}, leases" if has_hardware else "fencing by leases"
+
     last = fencing.get("last_done_s")
     if last:
         text += time.strftime(", last fencing %Y-%m-%d %H:%M", time.localtime(last))
@@ -461,9 +466,16 @@ def _node_lines(value: Status, *, full: bool) -> list[str]:
             reset_note = ", used for fencing" if node["watchdog_bites"] else ""
             notes.append(f"watchdog {node['watchdog_ms'] / 1000:g} s{reset_note}")
 
+        if node.get("lease_gaps"):
+            notes.append(f"needs fencing for {listed([*node['lease_gaps']])}")
+        elif full and node.get("lease"):
+            notes.append(f"lease {node['lease']}")
+
         tail = f" ({', '.join(notes)})" if notes else ""
         count = node["running"]
         load = f", {counted(count, 'resource')}" if node["online"] else ""
         state = node["state"] if value["observed"] else "never seen"
         lines.append(f"  {node['name']:<{width}}  {state}{load}{tail}")
+        if full and node.get("lease_gaps"):
+            lines.append(f"    {explain_need_for_fencing(node)}")
     return lines or ["  none"]

@@ -398,7 +398,8 @@ def _headline_details(state: Status, nodes: Sequence[NodeRow]) -> list[str]:
     if not cluster["fencing"]["required"]:
         details.append("fencing is off")
     elif not cluster["fencing"]["devices"] and not cluster["fencing"].get("watchdog_timeout_ms"):
-        details.append("no fence device")
+        has_leases = cluster["fencing"].get("has_leases")
+        details.append("fencing by leases" if has_leases else "no fence device")
     return details
 
 

@@ -7,7 +7,7 @@ from pcsx.common.lease_model import LeaseGap, StoredDeadline
 from pcsx.daemon.controller import lease_expiry
 from pcsx.daemon.member import lease_keeper
 from pcsx.daemon.state.lease_records import LEASE_DEVICE
-from pcsx.protocol import QuorumUpdate
+from pcsx.protocol import GetState, QuorumUpdate
 from tests.sim.cluster import Cluster, set_property
 from tests.sim.configurations import POWER
 from tests.sim.fencing.lease_support import (
@@ -33,6 +33,7 @@ SETUPS = {
     "plain": {},
     "fencing-off": {"properties": (("stonith-enabled", "false"),)},
     "device": {"resources": MONITORED + POWER},
+    "witness": {"count": 2, "properties": (("stonith-enabled", "false"),)},
     "watchdogs": {"properties": FENCED, "options": AUTOMATIC, "watchdog_ms": 10_000},
 }
 EVERY_SETUP = pytest.mark.parametrize("setup", SETUPS)
@@ -55,6 +56,14 @@ def deafen(cluster: Cluster, id: int) -> None:
 
 def cut_all_links(cluster: Cluster) -> None:
     cluster.partition(*((id,) for id in cluster.machines))
+    if cluster.witness is not None:
+        cluster.witness.cut_off = set(cluster.machines)
+
+
+def repair_links(cluster: Cluster) -> None:
+    cluster.partition()
+    if cluster.witness is not None:
+        cluster.witness.cut_off.clear()
 
 
 def count_starts(cluster: Cluster) -> list[str]:
@@ -111,7 +120,7 @@ def test_takeover_follows_the_profile(profile, limit_ms, on_leader):
     assert cluster.leases.pauses == []
 
 
-@pytest.mark.sample(5)
+@pytest.mark.sample(7)
 @EVERY_SETUP
 @pytest.mark.parametrize("fault", [isolate, hang_daemon, deafen])
 def test_former_copy_never_runs_again_and_its_node_rejoins(setup, fault):
@@ -121,7 +130,7 @@ def test_former_copy_never_runs_again_and_its_node_rejoins(setup, fault):
     fault(cluster, lost)
     await_takeover(cluster, lost)
 
-    cluster.partition()
+    repair_links(cluster)
     cluster.run(25_000)
     cluster.power_on(lost)  # a watchdog resets a machine whose daemon hangs
 
@@ -129,6 +138,19 @@ def test_former_copy_never_runs_again_and_its_node_rejoins(setup, fault):
     assert "db" not in cluster.machines[lost].services
     assert len(cluster.active("db")) == 1
     assert status_of(cluster, lost) == "held"
+
+
+@ON_EITHER
+def test_witness_keeps_one_side_of_a_broken_link_serving(on_leader):
+    cluster = start_plain("witness")
+    place_service(cluster, on_leader=on_leader)
+    leader = leader_of(cluster)
+
+    cluster.partition((1,), (2,))
+    cluster.run(8000)
+
+    assert cluster.active("db") == [f"n{leader}"]
+    assert f"n{leader}" not in cluster.leases.pauses
 
 
 def test_restarted_daemon_kills_the_copy_that_was_taken_over():
@@ -158,7 +180,7 @@ def test_node_that_stays_off_after_a_blackout_is_taken_over():
 # --- pauses ---------------------------------------------------------------------------------------
 
 
-@pytest.mark.sample(5)
+@pytest.mark.sample(7)
 @EVERY_SETUP
 @pytest.mark.parametrize("outage_ms", [12_000, 2000, 5000, 30_000])
 def test_network_outage_is_a_pause(setup, outage_ms):
@@ -169,7 +191,7 @@ def test_network_outage_is_a_pause(setup, outage_ms):
     cut_all_links(cluster)
     cluster.run(outage_ms)
     assert outage_ms < 3000 or cluster.active("db") == []
-    cluster.partition()
+    repair_links(cluster)
 
     assert cluster.until(lambda: cluster.active("db") == [f"n{holder}"], 20_000, 20) <= 2000
     cluster.run(15_000)
@@ -190,7 +212,7 @@ def test_services_are_stopped_after_the_longest_pause(setup, monkeypatch):
     cluster.run(5000)
     assert "db" not in holder.services
 
-    cluster.partition()
+    repair_links(cluster)
     cluster.until(lambda: cluster.active("db") == [holder.name], 20_000)
     assert powered_off(cluster) == []
 
@@ -354,3 +376,41 @@ def test_judge_notices_a_former_copy_that_a_new_daemon_reopens():
 
     with pytest.raises(Violation, match="S1"):
         cluster.run(20_000)
+
+
+# --- the status -----------------------------------------------------------------------------------
+
+
+def read_status(cluster: Cluster, id: int):
+    call = cluster.ask(id, GetState())
+    cluster.until(lambda: call.done, 5000)
+    return call.ok["state"]
+
+
+def test_status_of_a_plain_cluster_has_no_problem_and_names_the_lease():
+    status = read_status(start_plain(), 1)
+
+    assert status["problems"] == []
+    assert [resource["takeover"] for resource in status["resources"]] == ["lease"]
+
+
+def test_status_says_why_a_service_waits_for_fencing():
+    cluster = start_plain(resources=SERVICE + DISK + POWER)
+    cluster.prefer("disk", cluster.active("db")[0], "INFINITY")
+    cluster.run(2000)
+
+    db, *_ = read_status(cluster, 1)["resources"]
+
+    assert db["takeover"] == "fencing"
+    assert "does not cover disk" in db["takeover_why"]
+
+
+def test_status_reports_a_pause_and_a_resource_that_needs_hardware():
+    cluster = start_plain(resources=SERVICE + DISK)
+    kinds = {problem["kind"] for problem in read_status(cluster, 1)["problems"]}
+    assert "down-without-device" in kinds
+
+    isolate(cluster, 1)
+    cluster.run(5000)
+
+    assert "services-paused" in {problem["kind"] for problem in read_status(cluster, 1)["problems"]}

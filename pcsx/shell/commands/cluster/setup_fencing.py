@@ -81,8 +81,10 @@ def _can_arm(machines: Collection[FencingHardware], search: WatchdogSearch) -> b
 def print_choices(run: Run) -> None:
     """Say what a new cluster still needs in order to fail over."""
     with suppress(PcsxError):  # the setup has succeeded, with or without this advice
-        nodes = run.source.call(GetStatus())["nodes"]
-        has_fencing = current_method(run) or run.option("cloud")
+        status = run.source.call(GetStatus())
+        nodes = status["nodes"]
+        has_leases = status["cluster"]["fencing"].get("has_leases")
+        has_fencing = has_leases or current_method(run) or run.option("cloud")
         if not has_fencing:
             choices = dict(list_choices(read_hardware(run, nodes).values()))
             run.note("No service will start until you choose how a lost node is fenced:")
