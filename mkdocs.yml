@@ -105,6 +105,7 @@ nav:
       - internals/deploys.md
       - internals/backups.md
       - internals/handshakes.md
+      - internals/leases.md
       - internals/watchdogs.md
       - internals/scheduler.md
       - internals/ownership.md
