@@ -344,6 +344,47 @@ def test_supervisor_and_heart_load_no_code_of_the_brain():
     assert {"asyncio", "click", "lxml", "pcsx.cib", "pcsx.pe"}.isdisjoint(loaded)
 
 
+IMPORTS_IN_FUNCTIONS_MAX = 30
+
+
+def test_few_imports_are_in_functions_and_each_has_its_reason():
+    """Use `lazy import` at the top, unless it matters who imports the module, or when."""
+    has_comment = {}
+    for file in FILES:
+        lines = file.read_text().splitlines()
+        for function in _statements(tree_of(file), typing=True):
+            if not isinstance(function, ast.FunctionDef | ast.AsyncFunctionDef):
+                continue
+            for node in _statements(function, typing=True):
+                if isinstance(node, ast.Import | ast.ImportFrom):
+                    nearby = "\n".join(lines[node.lineno - 3 : node.lineno])
+                    has_comment[f"{name_of(file)}:{node.lineno}"] = re.search("# (?!noqa)", nearby)
+
+    assert len(has_comment) <= IMPORTS_IN_FUNCTIONS_MAX
+    assert [place for place, comment in has_comment.items() if not comment] == []
+
+
+LAZY_IN_DATABASE_AGENTS = {
+    "pcsx.services.ocf.call": "only the agents of units, which remain root, use it",
+    "pcsx.services.ocf.tls": "used only within `as_caller`",
+    "pcsx.system.files": "for `exchange` and `sync_file_system`, which no database's agent calls",
+}
+
+
+@pytest.mark.parametrize("service", ["postgresql", "redis"])
+def test_agents_that_drop_root_have_no_lazy_imports(service: str):
+    """The database's account may be unable to read the module. Import it within `as_caller`."""
+    file_of = {name_of(file): file for file in FILES}
+    reached = {name for name in file_of if name.startswith(f"pcsx.services.{service}.agent.")}
+    while more := {name for module in reached for name in ours(file_of[module])} - reached:
+        reached |= more
+
+    lazy = {name for name in reached if re.search("(?m)^lazy ", file_of[name].read_text())}
+    assert lazy <= LAZY_IN_DATABASE_AGENTS.keys()
+    for name in reached - {"pcsx.system.files"}:
+        assert not re.search(r"\b(exchange|sync_file_system)\(", file_of[name].read_text()), name
+
+
 def test_storm_knows_only_the_client():
     for file in (ROOT / "tests/storm").rglob("*.py"):
         assert set(ours(file)) <= {"pcsx.client"}, file.name

@@ -3,11 +3,11 @@
 import errno
 import os
 import re
-import signal
 from dataclasses import replace
 from typing import Final
 
 from pcsx.agents.types import Exit, OperationStatus, Outcome
+from pcsx.common.signals import signal_name
 lazy from pcsx.replies import AgentReply
 lazy from pcsx.text.redact import redacted
 
@@ -176,11 +176,3 @@ def _printable(line: bytes) -> str:
     # The agent may quote a secret from a file of its own, which the daemon does not know.
     text = redacted(line.decode("utf-8", "replace").strip()[: 8 * REASON_MAX])
     return "".join(char if char.isprintable() else "?" for char in text)[:REASON_MAX]
-
-
-def signal_name(number: int | None) -> str:
-    """Return the name of a signal, or its number if it has no name."""
-    try:
-        return signal.Signals(number or 0).name
-    except ValueError:
-        return f"signal {number}"

@@ -4,9 +4,11 @@ import os
 import sys
 from pathlib import Path
 
-from pcsx.checker.attempts import attempt_of
-from pcsx.cib.resources.health_checks import parse
-from pcsx.errors import Refused
+from pcsx.system.imports import defer_imports, discard_annotations
+lazy from pcsx.checker.attempts import attempt_of
+lazy from pcsx.checker.main import main
+lazy from pcsx.cib.resources.health_checks import parse
+lazy from pcsx.errors import Refused
 
 
 def try_once(text: str) -> int:
@@ -27,7 +29,8 @@ def try_once(text: str) -> int:
 
 if __name__ == "__main__":
     if sys.argv[1] == "try":
+        defer_imports()
         sys.exit(try_once(os.environ.get("OCF_RESKEY_check", "")))  # noqa: SIM112
-    from pcsx.checker.main import main
 
+    discard_annotations()
     main(Path(sys.argv[2]), os.environ["PCSX_NODE"])

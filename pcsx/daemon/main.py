@@ -73,6 +73,7 @@ def parse_options(arguments: list[str]) -> tuple[str | None, dict[str, str]]:
             "exception), 72 if an operation cannot be killed."
         ),
         allow_abbrev=False,
+        color=False,
     )
 
     parser.add_argument(

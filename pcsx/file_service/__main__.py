@@ -3,7 +3,10 @@
 import socket
 import sys
 
-if __name__ == "__main__":
-    from pcsx.file_service.main import main
+from pcsx.system.imports import defer_imports, discard_annotations
+lazy from pcsx.file_service.main import main
 
+if __name__ == "__main__":
+    discard_annotations()
+    defer_imports()
     main(socket.socket(fileno=int(sys.argv[1])))

@@ -10,6 +10,8 @@ from types import FunctionType, LazyImportType, ModuleType
 
 _LAUNCHERS = ("__main__", "pcsx.__main__", "pcsx.cli", "pcsx.shell", "pcsx.daemon.main")
 """The modules that start a daemon. Their lazy imports are the other programs that they can run."""
+_LEFT_LAZY = ("_colorize", "InterpreterPoolExecutor", "ProcessPoolExecutor")
+"""Large lazy imports of the standard library. The first is for tracebacks, which read the disk."""
 
 
 def defer_imports() -> None:
@@ -46,7 +48,7 @@ def _resolve_lazy_imports(module: object) -> None:
         return
 
     for name, value in list(getattr(module, "__dict__", {}).items()):
-        if type(value) is LazyImportType:
+        if type(value) is LazyImportType and name not in _LEFT_LAZY:
             getattr(module, name)
 
 

@@ -82,9 +82,7 @@ heartbeats. It is shorter than the time after which an unresponsive brain is lef
 membership.
 """
 TIMER_KEPT_MS: Final = 50
-"""A timer that would fire early is kept if it fires within this many ms of now or of the new
-deadline.
-"""
+"""A timer is kept if it would fire at most this many ms early."""
 TURN_MS: Final = 50
 """How long one turn may handle events, in ms. Their messages are sent together."""
 LOAD_MS: Final = 5000
@@ -454,8 +452,7 @@ class World:
 
         if self._timer is not None:
             early_ms = until_ms - self._timer_ms
-            is_close = early_ms <= TIMER_KEPT_MS or self._timer_ms - now_ms <= TIMER_KEPT_MS
-            if early_ms >= 0 and is_close:  # a timer that would fire late is never kept
+            if 0 <= early_ms <= TIMER_KEPT_MS:  # a timer that would fire late is never kept
                 return
             self._timer.cancel()
 

@@ -9,8 +9,8 @@ import json
 from collections.abc import Sequence
 from typing import Final, TypedDict
 
-from pcsx.agents.outcome import signal_name
 from pcsx.common.lean import dataclass
+from pcsx.common.signals import signal_name
 from pcsx.text.typed_json import decode
 
 CRASHES_MAX: Final = 5

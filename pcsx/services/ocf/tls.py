@@ -31,7 +31,7 @@ def provide_certificate(path: str) -> str:
     if not (text := read(path)):
         # Agents run without site-packages, to start faster. Only root may be able to read those.
         with as_caller():
-            import site
+            import site  # which the agent has run without so far
 
             site.main()
             text = create_certificate()

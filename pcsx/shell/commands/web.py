@@ -126,7 +126,7 @@ def _preview_command(
 
 def require_aiohttp() -> None:
     """Raise `Failed` if the web server's library is not installed."""
-    try:
+    try:  # it is an extra, whose absence needs an explanation
         import aiohttp  # noqa: F401
     except ImportError as error:
         hint = f"Install it: {package_advice('aiohttp')}"

@@ -114,7 +114,7 @@ def _saslprep(password: str) -> str:
     """Normalise *password* as libpq does: by RFC 4013, or not at all if that rejects it."""
     if password.isascii():
         return password
-    with as_caller():
+    with as_caller():  # imported late, because they would slow every monitor
         import stringprep as tables
         import unicodedata
 
