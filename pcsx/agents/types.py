@@ -77,6 +77,17 @@ class Inside:
 
 
 @dataclass(frozen=True, slots=True)
+class ResourceAction:
+    """The *task* that the cluster has the *agent* perform on *resource*, or on one *instance*."""
+
+    resource: str
+    agent: tuple[str, str, str]
+    task: str
+    instance: str = ""
+    """The number of a globally unique clone's instance, of which a node can have several."""
+
+
+@dataclass(frozen=True, slots=True)
 class Invocation:
     """A child process to run: its *argv*, complete environment *env*, *stdin* and timeout.
 
@@ -100,6 +111,10 @@ class Invocation:
     inside: Inside | None = None
     is_urgent: bool = False
     """Whether it runs at the daemon's priority. A service that it starts would inherit that."""
+    action: ResourceAction | None = None
+    """Set if the call manages a resource, which the node's lease may have to cover."""
+    cgroup: str = ""
+    """The directory of the cgroup that the child joins before its program runs, if any."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,6 +11,7 @@ AGENT: Final = ServiceAgent(
     provides=Provides.NOTHING,
     is_found_by_id=True,
     lease_scope=LeaseScope.PROCESSES,
+    script_parameters=("prepare", "check"),
     program="runner/__main__.py",
     is_killable=True,
     is_scheduled=True,

@@ -12,6 +12,7 @@ AGENT: Final = ServiceAgent(
     provides=Provides.NOTHING,
     is_found_by_id=False,
     lease_scope=LeaseScope.PROCESSES,
+    script_parameters=("migrate_command", "reload_command"),
     program="agent/__main__.py",
     is_killable=True,
     installs_code=True,

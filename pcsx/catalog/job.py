@@ -21,6 +21,7 @@ _JOB: Final = ServiceAgent(
     provides=Provides.NOTHING,
     is_found_by_id=True,
     lease_scope=LeaseScope.PROCESSES,
+    script_parameters=("command",),
     program="runner/__main__.py",
     is_killable=True,
     is_scheduled=True,

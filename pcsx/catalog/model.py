@@ -89,6 +89,10 @@ class ServiceAgent(NamedTuple):
 
     lease_scope: LeaseScope = LeaseScope.UNKNOWN
     """What must be silenced, if the end of a node's lease can replace fencing."""
+    server_programs: tuple[str, ...] = ()
+    """How the name of the server's process begins, if the agent starts it without systemd."""
+    script_parameters: tuple[str, ...] = ()
+    """The parameters with shell commands that it runs in units of their own."""
     program: str = ""
     """For a bundled agent, its file in the service's folder."""
     is_preloaded: bool = False

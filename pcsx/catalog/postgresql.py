@@ -37,6 +37,7 @@ AGENT: Final = ServiceAgent(
     is_found_by_id=False,
     related_types=r"postgres\w*|patroni",
     lease_scope=LeaseScope.PROCESSES,
+    server_programs=("postgres", "postmaster"),
     program="agent/__main__.py",
     is_killable=True,
     is_preloaded=True,

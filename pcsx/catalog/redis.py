@@ -28,6 +28,7 @@ SERVICE: Final = ServiceDescription(
             find_packaged_units=find_redis_units,
             related_types="redis|valkey",
             lease_scope=LeaseScope.PROCESSES,
+            server_programs=("redis-server", "valkey-server"),
             program="agent/__main__.py",
             is_killable=True,
             is_preloaded=True,

@@ -138,7 +138,7 @@ CONTAINER_AGENTS: Final = {
 }
 """The folder of each agent that runs containers."""
 AGENTS_WITH_PROTECTED_RECORDS: Final = _select(lambda agent: agent.has_protected_records)
-_LEASE_SCOPES: Final = {agent.key: agent.lease_scope for agent in AGENTS}
+AGENTS_BY_KEY: Final = {agent.key: agent for agent in AGENTS}
 
 RECORD_PREFIXES: Final = tuple(filter(None, (known.record_prefix for known in SERVICES.values())))
 SERVICE_QUERIES: Final = {
@@ -162,4 +162,4 @@ def lease_scope_of(agent: AgentKey) -> LeaseScope:
         is_in_kernel = type_.endswith((".mount", ".automount", ".swap", ".device"))
         return LeaseScope.UNKNOWN if is_in_kernel else LeaseScope.PROCESSES
 
-    return _LEASE_SCOPES.get(agent, LeaseScope.UNKNOWN)
+    return AGENTS_BY_KEY[agent].lease_scope if agent in AGENTS_BY_KEY else LeaseScope.UNKNOWN

@@ -42,8 +42,10 @@ _NGINX: Final = _server("ocf:heartbeat:nginx", Provides.NOTHING)
 
 SERVICE: Final = ServiceDescription(
     agents=(
-        _APACHE._replace(find_packaged_units=find_apache_units),
-        _NGINX._replace(find_packaged_units=find_nginx_units),
+        _APACHE._replace(
+            find_packaged_units=find_apache_units, server_programs=("apache2", "httpd")
+        ),
+        _NGINX._replace(find_packaged_units=find_nginx_units, server_programs=("nginx",)),
         _server("systemd:apache2", Provides.ANYTHING),
         _server("systemd:httpd", Provides.ANYTHING),
     ),

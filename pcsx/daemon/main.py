@@ -148,7 +148,12 @@ def main(arguments: list[str]) -> int:
 
     def brain(heart_end: socket.socket, supervisor: socket.socket) -> int:
         return run_brain(
-            settings, heart_end, supervisor, notify, is_system_daemon=_is_system_daemon(settings)
+            settings,
+            heart_end,
+            supervisor,
+            notify,
+            deadline=deadline,
+            is_system_daemon=_is_system_daemon(settings),
         )
 
     return supervise(

@@ -1,6 +1,9 @@
 """Read this machine's mount table. This never waits for a file system, not even a dead one."""
 
 import os
+import select
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 
 from pcsx.text.mount_table import KernelMount, parse_mount_info
 
@@ -14,3 +17,12 @@ def list_mounts(process: str = "self") -> list[KernelMount]:
 def list_mount_points() -> list[str]:
     """Return where file systems are mounted."""
     return [mount.point for mount in list_mounts()]
+
+
+@contextmanager
+def watch_mounts() -> Iterator[Callable[[], bool]]:
+    """Provide a function that returns whether the mounts have changed since its last call."""
+    with open("/proc/self/mountinfo", "rb") as file:
+        changes = select.poll()
+        changes.register(file, select.POLLPRI)
+        yield lambda: bool(changes.poll(0))

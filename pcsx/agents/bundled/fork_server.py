@@ -42,6 +42,12 @@ def _run_call(code: CodeType, control: socket.socket, call_fd: int) -> None:
     with control, suppress(BlockingIOError):
         control.recv(1, socket.MSG_DONTWAIT)
         os.kill(os.getpid(), signal.SIGKILL)
+
+    # The node's lease covers the agent there, with all that it starts. A failure ends the call.
+    if cgroup := variables.pop("PCSX_CGROUP", ""):
+        with open(f"{cgroup}/cgroup.procs", "wb", buffering=0) as processes:
+            processes.write(b"0")
+
     os.environ.update(variables)
     with suppress(OSError), open("/proc/self/comm", "wb") as name:  # for `ps` and `top`
         name.write(os.fsencode(f"{sys.argv[1]} {variables.get('OCF_RESOURCE_INSTANCE', '')}"))

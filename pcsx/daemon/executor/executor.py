@@ -46,7 +46,14 @@ from pcsx.agents.outcome import (
     outcome_of,
     plain,
 )
-from pcsx.agents.types import Exit, Invocation, OperationStatus, Outcome, StartRecord
+from pcsx.agents.types import (
+    Exit,
+    Invocation,
+    OperationStatus,
+    Outcome,
+    ResourceAction,
+    StartRecord,
+)
 from pcsx.catalog.model import EXTRA_COPY
 from pcsx.catalog.tables import (
     ADDRESS_AGENTS,
@@ -742,6 +749,10 @@ class Executor:
         prepared = invocation_of(call, self.host, self._metadata.get(order.agent))
         if isinstance(prepared, Outcome) or _purpose_of(order) in _SEARCH_PURPOSES:
             return prepared
+
+        resource, _, instance = name.partition(":")
+        action = ResourceAction(resource, order.agent, order.task, instance)
+        prepared = replace(prepared, action=action)
 
         params = _lasting_params(order.params)
         task = order.task

@@ -80,6 +80,8 @@ class AgentForks:
 
         call_env = {name: value for name, value in invocation.env if name.startswith(_PER_CALL)}
         server_env = {name: value for name, value in invocation.env if name not in call_env}
+        if invocation.cgroup:
+            call_env["PCSX_CGROUP"] = invocation.cgroup
 
         # The server has the daemon's priority, which a service must not inherit.
         nice = os.getpriority(os.PRIO_PROCESS, 0)

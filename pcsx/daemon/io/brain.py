@@ -14,6 +14,7 @@ from pcsx import __version__
 from pcsx.agents.invoke import Host
 from pcsx.daemon.io import containers, environment, process_groups, started, stored_node
 from pcsx.daemon.io.fips_mode import usable_suites
+from pcsx.daemon.io.lease.deadline import SharedDeadline
 from pcsx.daemon.io.state import StateDirectory
 from pcsx.daemon.io.state_lock import REPAIR_HINT
 from pcsx.daemon.io.supervisor import EXIT_CANNOT_RUN, ProcessGroupNames
@@ -40,6 +41,7 @@ def run_brain(
     supervisor: socket.socket,
     notify: str,
     *,
+    deadline: SharedDeadline | None,
     is_system_daemon: bool,
 ) -> int:
     """Run the brain, in the cluster whose state is on this disk, if any. Return its exit status."""
@@ -87,6 +89,7 @@ def run_brain(
         group_begins=groups.begin,
         group_ends=groups.end,
         remote_node=remote_node,
+        deadline=deadline,
     )
 
     try:

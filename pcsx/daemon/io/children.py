@@ -361,7 +361,7 @@ class Children:
 
             control = self._forks.call(invocation, group, (out_write, err_write))
             try:
-                pid = group if control else run(invocation.argv)
+                pid = group if control else run(_join_cgroup_first(invocation))
             except OSError as error:
                 if error.errno != errno.ENOEXEC or not _is_text(invocation.argv[0]):
                     raise
@@ -585,6 +585,17 @@ def _posix_spawn(
 
 
 _SHELL: Final = "/bin/sh"
+
+
+def _join_cgroup_first(invocation: Invocation) -> tuple[str, ...]:
+    """Return the command line that runs the program of *invocation* in its cgroup, if any."""
+    # The shell would turn the error of a missing program into an exit status.
+    if not (invocation.cgroup and os.access(invocation.argv[0], os.X_OK)):
+        return invocation.argv
+
+    # Moved any later, the program could have opened a socket that no filter sees.
+    script = 'echo 0 >"$0/cgroup.procs" || exit 1; exec "$@"'
+    return (_SHELL, "-c", script, invocation.cgroup, *invocation.argv)
 
 
 def _is_text(path: str) -> bool:

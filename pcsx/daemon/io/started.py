@@ -18,7 +18,7 @@ from pcsx.system.files import write_atomically
 from pcsx.system.machine_boot import machine_boot
 
 _SUFFIX: Final = ".json"
-_RUNNING_CODES: Final = frozenset((0, 8, 190, 191))
+RUNNING_CODES: Final = frozenset((0, 8, 190, 191))
 """Exit codes of a probe that found the resource running."""
 
 
@@ -45,7 +45,7 @@ def record_result(operation: RecordedOperation | None, exit: Exit) -> None:
         elif operation.task == "stop" and exit.code == 0:
             os.unlink(operation.file)
         elif (operation.task == "start" and exit.code == 0) or (
-            operation.task == "monitor" and exit.code in _RUNNING_CODES
+            operation.task == "monitor" and exit.code in RUNNING_CODES
         ):
             _write(operation, in_progress=False)
 

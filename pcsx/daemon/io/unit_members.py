@@ -170,7 +170,8 @@ async def _list_connections(bus: Bus, socket: _Unit) -> list[str]:
     return [row[0] for row in rows if row[3] != "inactive"]
 
 
-def _is_infrastructure(name: str) -> bool:
+def is_infrastructure(name: str) -> bool:
+    """Return whether the machine, or other services, depend on the unit *name*."""
     return any(fnmatchcase(name, pattern) for pattern in _INFRASTRUCTURE)
 
 
@@ -225,7 +226,7 @@ class _Search:
         additions = []
         candidates = []
         for name in sorted((dependents | helpers) - self._members.keys()):
-            if _is_infrastructure(name):
+            if is_infrastructure(name):
                 continue
             unit = await self._read(name)
 

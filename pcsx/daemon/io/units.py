@@ -111,7 +111,8 @@ class Units:
 
     *begin* creates a supervised task. *exited* is called when an operation ends, and *changed* when
     a unit changes state unexpectedly. *otherwise* is the fallback that runs an invocation as a
-    child process. Without *guards*, as in a demo, no unit is guarded.
+    child process. Without *guards*, as in a demo, no unit is guarded. *job_ended* gets the unit of
+    each job that systemd has finished, for whomever.
     """
 
     def __init__(
@@ -125,10 +126,12 @@ class Units:
         sockets: tuple[tuple[str, bool], ...] = ((PRIVATE, True), (SYSTEM_BUS, False)),
         drop_ins: str = DROP_INS,
         guards: GuardFiles | None = None,
+        job_ended: Callable[[str], None] = lambda _unit: None,
     ) -> None:
         self._begin_task = begin
         self._exited = exited
         self._changed = changed
+        self._job_ended = job_ended
         self._fallback = otherwise
         self._clock_ms = clock_ms
         self._sockets = sockets
@@ -307,7 +310,7 @@ class Units:
                 # A reload would delay the failover, and a unit that the manager does not keep in
                 # memory needs none. If the drop-in has just appeared, all files were read anew.
                 if had_read_drop_in or not await self._has_read_drop_in(bus, unit):
-                    await self._reload_manager(bus)
+                    await self.reload_manager(bus)
                 self._unloaded_drop_ins.remove(unit)
 
             # After a reboot, the members' guards are there before their permits.
@@ -523,6 +526,8 @@ class Units:
         if message.member == "JobRemoved" and len(message.body) >= 4:
             job = str(message.body[1])
             result = str(message.body[3])
+            self._job_ended(str(message.body[2]))
+
             waiting = self._jobs.get(job)
             if waiting is not None and not waiting.done():
                 waiting.set_result(result)
@@ -632,30 +637,31 @@ class Units:
             with contextlib.suppress(DbusError, Disconnected):  # the next order tries again
                 # The permits come first. A running unit without one would not survive a restart.
                 for unit in sorted(wanted.units):
-                    await self._follow_state(guards, await self._require_bus(), unit)
+                    await self._follow_state(guards, await self.require_bus(), unit)
 
                 members = await self._link_members(guards, wanted)
                 has_changed = await in_a_thread(partial(guards.write, wanted.units | members))
                 self._has_unloaded_guards |= has_changed
                 if self._has_unloaded_guards and (bus := await self._ensure_connected()):
-                    await self._reload_manager(bus)
+                    await self.reload_manager(bus)
                     self._has_unloaded_guards = False
 
     async def _link_members(self, guards: GuardFiles, wanted: GuardUnits) -> frozenset[str]:
         """Let the members of the guarded services share their permits; return those to guard."""
         guarded = set[str]()
         for unit in sorted(wanted.managed_units & wanted.units):
-            members = await self._find_guardable_members(await self._require_bus(), unit)
+            members = await self._find_guardable_members(await self.require_bus(), unit)
             guards.set_members(unit, members)
             guarded |= members
 
         # A service without a guard, such as a clone, must be able to start its members anywhere.
         if guarded:
             for unit in sorted(wanted.managed_units - wanted.units):
-                guarded -= await self._find_guardable_members(await self._require_bus(), unit)
+                guarded -= await self._find_guardable_members(await self.require_bus(), unit)
         return frozenset(guarded)
 
-    async def _require_bus(self) -> Bus:
+    async def require_bus(self) -> Bus:
+        """Return the connection to the manager, or raise `Disconnected`."""
         if (bus := await self._ensure_connected()) is None:
             raise Disconnected("the service manager is not responding")
         return bus
@@ -713,7 +719,7 @@ class Units:
             if self._states.get(unit) in RUNNING and not self._has_drop_in(unit):
                 with contextlib.suppress(DbusError, Disconnected):  # the next monitor tries again
                     _write_file(self._drop_in(unit), ORDER)
-                    await self._reload_manager(bus)
+                    await self.reload_manager(bus)
 
     async def _remove_files(self, bus: Bus, unit: str, delay_s: float) -> None:
         """Remove what a start has written for *unit*, unless it is running after *delay_s*."""
@@ -738,11 +744,11 @@ class Units:
 
             with contextlib.suppress(DbusError, Disconnected):
                 if await self._has_read_drop_in(bus, unit):
-                    await self._reload_manager(bus)
+                    await self.reload_manager(bus)
                 if unit.startswith(UNIT_PREFIX):  # or systemd lists it as failed until a reboot
                     await bus.call(MANAGER_PATH, MANAGER, "ResetFailedUnit", "s", unit)
 
-    async def _reload_manager(self, bus: Bus) -> None:
+    async def reload_manager(self, bus: Bus) -> None:
         """Have the manager reload its files, once for all callers at about the same time."""
         if self._reload is None:
             self._reload = asyncio.get_running_loop().create_future()

@@ -26,7 +26,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Final
 
-from pcsx.agents.types import Invocation
+from pcsx.agents.types import Exit, Invocation
 from pcsx.cib.state.status import Situation
 from pcsx.daemon import effects as out
 from pcsx.daemon import events
@@ -40,6 +40,8 @@ from pcsx.daemon.io.disk import Disk
 from pcsx.daemon.io.file_service import FileServiceProcess
 from pcsx.daemon.io.frame_socket import FrameSocket
 from pcsx.daemon.io.guard_files import GuardFiles
+from pcsx.daemon.io.lease.deadline import SharedDeadline
+from pcsx.daemon.io.lease.enforcer import LeaseEnforcer, OperationPipe
 from pcsx.daemon.io.listener import Listener
 from pcsx.daemon.io.own_addresses import own_addresses, source_to
 from pcsx.daemon.io.pacemaker_watch import PacemakerWatch
@@ -122,14 +124,17 @@ class World:
         group_begins: Callable[[int], None],
         group_ends: Callable[[int], None],
         remote_node: Callable[[RemoteCredentials], RemoteNode],
+        deadline: SharedDeadline | None = None,
         fail: Callable[[BaseException], None] = faults.exit_with_fault,
     ) -> None:
         """Prepare to run. *fail* terminates this process at once because of an exception.
 
         *remote_node* returns the node to run once this machine has become a remote node.
+        *deadline* is the end of the node's lease, if the kernel can enforce one.
         """
         self._fail = fail
         self._remote_node = remote_node
+        self._deadline = deadline
         self._settings = settings
         self._state = state
 
@@ -170,7 +175,7 @@ class World:
             state.path / PLACE,
             pipes,
             self._feed_client_event,
-            lambda child, exit: self.feed(events.ChildExited(child, exit)),
+            self._on_child_exit,
         )
 
         self._disk: Disk | None = None
@@ -239,13 +244,13 @@ class World:
         self._staged_files = StagedFiles(
             self._settings,
             self._spawn_task,
-            self._spawn_child,
+            lambda child, invocation: self._lease.spawn(child, invocation),
             lambda child, exit: self.feed(events.ChildExited(child, exit)),
             lambda text: log("files", text),
         )
         self._poweroff_wait = PoweroffWait(
             self._spawn_task,
-            self._staged_files.on_exit,
+            self._on_child_exit,
             lambda: self._units.is_shutdown_waiting(),
         )
         self._children = Children(
@@ -256,13 +261,25 @@ class World:
         )
         self._units = Units(
             self._spawn_task,
-            self._staged_files.on_exit,
+            self._on_child_exit,
             self.feed,
             self._children.spawn,
             clock_ms=boottime_ms,
+            job_ended=lambda unit: self._lease.on_job_ended(unit),
             guards=GuardFiles(lambda text: log("world", text, Priority.WARNING))
             if _is_system_daemon(node)
             else None,
+        )
+        self._lease = LeaseEnforcer(
+            self._deadline,
+            begin=self._spawn_task,
+            pipe=OperationPipe(self._spawn_child, self._staged_files.on_exit),
+            feed=self.feed,
+            warn=lambda text: log("lease", text, Priority.WARNING),
+            manager=self._units,
+            running=[instance for instance, _ in node.life_cycle.host.started]
+            if isinstance(node, Brain)
+            else (),
         )
         self._discovery = MdnsDiscovery(self._settings.port, self._settings.address, self.feed)
 
@@ -499,6 +516,7 @@ class World:
                 self._children.load(child, (argv, env), login)
             case out.Kill(child):
                 self._staged_files.kill(child)
+                self._lease.kill(child)
                 self._poweroff_wait.release(child)
                 if not (self._units.kill(child) or self._container_pipes.kill(child)):
                     self._children.kill(child)
@@ -513,6 +531,13 @@ class World:
                 started.forget(file)
             case out.GuardUnits():
                 self._units.guard(effect)
+            case (
+                out.CoverResources()
+                | out.FreezeServices()
+                | out.ThawServices()
+                | out.DiscardServices()
+            ):
+                self._lease.perform(effect)
             case out.SaveAttributes(text):
                 self._save_attributes(text)
             case out.NotifyServiceManager(text, ready):
@@ -535,6 +560,9 @@ class World:
         elif not self._container_pipes.call(child, invocation):
             self._poweroff_wait.watch(child, invocation)
             self._children.spawn(child, invocation)
+
+    def _on_child_exit(self, child: int, exit: Exit) -> None:
+        self._lease.on_exit(child, exit)
 
     def _background_work(self, effect: out.Effect) -> Awaitable[None] | None:
         """Return the work for an *effect* that must wait for a disk, a child or the network."""

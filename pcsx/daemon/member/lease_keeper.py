@@ -346,9 +346,13 @@ class LeaseKeeper(MemberPart):
         if report.boot != self._boot:
             return []
 
+        is_first = self.lease.report is None
         self.lease.on_report(report)
         self._request_at_ms = 0
-        return [*self._cover_resources(), *self.tick(now)]
+
+        # An earlier boot may have died after its lease was back, and before it could thaw.
+        thaw = [ThawServices()] if is_first and self.lease.is_open else []
+        return [*thaw, *self._cover_resources(), *self.tick(now)]
 
     # --- the record -------------------------------------------------------------------------------
 

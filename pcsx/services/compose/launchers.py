@@ -99,9 +99,14 @@ def find_running_launch(node: MachineFacts, unit: Mapping[str, str]) -> Containe
     for pid in node.lines(f"/sys/fs/cgroup{cgroup}/cgroup.procs")[:_PROCESSES_MAX]:
         with suppress(PcsxError):  # a process can exit at any time
             words = node.text(f"/proc/{pid}/cmdline").split("\0")
-            if _CLIENT.fullmatch(basename(words[0])) and (command := _name_launch(words)):
-                return ContainerLaunch(command)
+            if is_container_launch(words):
+                return ContainerLaunch(_name_launch(words))
     return None
+
+
+def is_container_launch(argv: Sequence[str]) -> bool:
+    """Return whether a process with *argv* is a client that starts an unsafe container."""
+    return bool(_CLIENT.fullmatch(basename(argv[0])) and _name_launch(argv))
 
 
 def read_unit(node: MachineFacts, name: str) -> dict[str, str]:

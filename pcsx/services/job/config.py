@@ -25,6 +25,11 @@ def command_unit(resource: str) -> str:
     return app.unit_name(resource).replace(app.UNIT_PREFIX, "pcsx-job-", 1)
 
 
+def backup_hook_unit(resource: str, name: str) -> str:
+    """Return the unit that runs the user's command *name* during the backup *resource*."""
+    return command_unit(resource).replace("pcsx-job-", f"pcsx-{name}-", 1)
+
+
 def runner_unit(resource: str) -> str:
     """Return the unit that claims each run of *resource*, starts it, and records its result."""
     return app.unit_name(resource).replace(app.UNIT_PREFIX, "pcsx-run-", 1)

@@ -58,7 +58,9 @@ def _read_proc(pid: int | str, name: str) -> str:
 
 def service_of(pid: int | str) -> str:
     """Return the system service in whose control group the process is, if any."""
-    line = r"^(?:0:|\d+:name=systemd):(?!/user\.slice/).*/([^/\n]+\.service)$"
+    # The daemon runs an agent, and so its server, in a cgroup below its own unit's.
+    own_cgroup = r"(?:/pcsx-lease-[^/\n]+)?"
+    line = rf"^(?:0:|\d+:name=systemd):(?!/user\.slice/).*/([^/\n]+\.service){own_cgroup}$"
     match = re.search(line, _read_proc(pid, "cgroup"), re.M)
     return match[1] if match else ""
 

@@ -61,7 +61,7 @@ def test_stop_ends_exactly_the_members(tmp_path: Path, unit, dependencies, spare
 def test_cgroups_are_those_of_the_running_members(tmp_path: Path):
     async def body(rig: Rig) -> None:
         declare(rig, "worker PartOf web; idle PartOf web; web.timer PartOf web; web Wants db")
-        bus = await rig.units._require_bus()
+        bus = await rig.units.require_bus()
 
         members = await find_members(bus, "web.service", lambda _unit: False)
         assert await find_cgroups(bus, members) == (

@@ -4,7 +4,7 @@ from pcsx.common import app_environment
 from pcsx.errors import Failed
 from pcsx.files.places import find_run_dir
 from pcsx.services.app.build import AppSpec
-from pcsx.services.job.config import command_unit
+from pcsx.services.job.config import backup_hook_unit, command_unit
 from pcsx.system.programs import run_attached
 from pcsx.system.transient_units import build_systemd_run
 
@@ -24,7 +24,7 @@ def run_hook(spec: AppSpec, name: str, command: str, *settings: str) -> None:
     ]
 
     argv = build_systemd_run(
-        job_unit.replace("pcsx-job-", f"pcsx-{name}-", 1),
+        backup_hook_unit(spec.backup_id, name),
         ["/bin/sh", "-c", command],
         [*own_settings, *settings],
         f"The {name} command of {spec.backup_id}",
