@@ -107,6 +107,7 @@ nav:
       - internals/handshakes.md
       - internals/leases.md
       - internals/watchdogs.md
+      - internals/units.md
       - internals/scheduler.md
       - internals/ownership.md
       - internals/fence-race.md

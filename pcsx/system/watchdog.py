@@ -3,7 +3,8 @@
 A watchdog is used only if it is reliable: it must reset the machine after its timeout even if the
 process that opened it has exited, and be disarmed only by the magic close character `V`. A driver
 with `nowayout` cannot be disarmed at all. In that case a *keeper*, a shell process that outlives
-the daemon, pets the device until a daemon arms it again.
+the daemon, pets the device until a daemon arms it again. An armed device also has a holder,
+without which the death of its process would feed it (`watchdog_holder.py`).
 
 Any call to a device can block. `ipmi_watchdog` waits for the BMC, despite `O_NONBLOCK`.
 """
@@ -20,6 +21,8 @@ from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
 from typing import Final
+
+from pcsx.system.watchdog_holder import DeviceHolder, kill_orphaned_holders
 
 
 def ioctl_read_bit(machine: str) -> int:
@@ -74,6 +77,7 @@ class Watchdog:
         self._timeout_s = timeout_s
         self._untimed = untimed
         self._fd = -1
+        self._holder: DeviceHolder | None = None
         self._has_failed = False
         self.identity = ""
         """The name that the driver reports."""
@@ -97,6 +101,7 @@ class Watchdog:
                 self._check_driver()
                 self._timeout_s = self._set_timeout()
             os.write(self._fd, b"\0")  # IPMI's timer starts only now
+            self._ensure_holder()
         except _UnreliableError as error:
             self.refused = f"{self.identity} at {self._path} {error}"
         except OSError as error:
@@ -107,6 +112,11 @@ class Watchdog:
 
         self.disarm()
         return 0
+
+    def _ensure_holder(self) -> None:
+        if self._holder is None:
+            self._holder = DeviceHolder(self._path, self._fd, self._timeout_s)
+        self._holder.ensure_running()
 
     def _check_driver(self) -> None:
         options, self.identity = _get_support(self._fd)
@@ -166,6 +176,7 @@ class Watchdog:
             if self._has_failed and self.identity == IPMI:
                 self._set(_SET_TIMEOUT, self._timeout_s)
             os.write(self._fd, b"\0")
+            self._ensure_holder()
         except OSError as error:
             self._has_failed = True
             return _describe(error)
@@ -177,6 +188,11 @@ class Watchdog:
         """Disarm and close the device; return the reason if its timer may still be running."""
         if self._fd < 0:
             return ""
+
+        # Only the last close disarms the device.
+        if self._holder is not None:
+            self._holder.stop()
+            self._holder = None
 
         failure = ""
         try:
@@ -230,8 +246,11 @@ def _is_ipmi(fd: int) -> bool:
 def _open_device(path: str, busy_s: float) -> int:
     """Open the device, retrying because the kernel releases it only after its holder has exited."""
     had_keeper = _stop_keepers(path)
-    deadline = time.monotonic() + max(busy_s, _KEEPER_EXIT_S if had_keeper else 0)
+    began = time.monotonic()
+    deadline = began + max(busy_s, _KEEPER_EXIT_S if had_keeper else 0)
     while True:
+        if kill_orphaned_holders(path):
+            deadline = max(deadline, began + _KEEPER_EXIT_S)
         try:
             return os.open(path, os.O_WRONLY | os.O_CLOEXEC | os.O_NONBLOCK)
         except OSError as error:
@@ -265,6 +284,7 @@ def is_nowayout(fd: int) -> bool:
 
 def offer(path: str) -> None:
     """Let another program open the device at *path*. Pet it until then if it cannot be disarmed."""
+    kill_orphaned_holders(path)
     if _stop_keepers(path):
         _start_keeper(_PET_BY_REOPENING, path)
 

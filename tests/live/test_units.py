@@ -1,6 +1,8 @@
 """Units of a real systemd under the cluster: started, stopped by hand, failing, and hanging."""
 
+import contextlib
 import json
+import os
 import subprocess
 import sys
 import tempfile
@@ -88,8 +90,9 @@ class Node:
         return self.run(f"systemctl is-active {unit}").stdout.strip()
 
 
-@pytest.fixture(scope="module")
-def node() -> Iterator[Node]:
+@contextlib.contextmanager
+def boot_machine() -> Iterator[Node]:
+    """Yield a machine whose daemon is waiting to join a cluster."""
     with tempfile.TemporaryDirectory(prefix="pcsx-unit-") as place:
         machine = Node(Path(place))
         units = machine.place / "seed/etc/systemd/system"
@@ -119,11 +122,17 @@ def node() -> Iterator[Node]:
                 ">/etc/pcsx/bootstrap.key; chmod 600 /etc/pcsx/bootstrap.key; "
                 "groupadd --system --force pcsx; systemctl start pcsx"
             )
-            machine.pcsx("cluster setup one n1=127.0.0.1")
-            machine.pcsx("property set stonith-enabled=false")
             yield machine
         finally:
             machine.rig("kill")
+
+
+@pytest.fixture(scope="module")
+def node() -> Iterator[Node]:
+    with boot_machine() as machine:
+        machine.pcsx("cluster setup one n1=127.0.0.1")
+        machine.pcsx("property set stonith-enabled=false")
+        yield machine
 
 
 @pytest.mark.gate
@@ -432,3 +441,52 @@ def test_stop_of_a_socket_ends_what_it_has_started(node: Node, accept, service, 
     node.pcsx(f"resource disable {name} --wait=30")
     assert not list_running()
     node.pcsx(f"resource delete {name}")
+
+
+def test_watchdog_stays_open_when_its_owners_whole_unit_is_killed(node: Node):
+    device = node.place / "share/watchdog"
+    os.mkfifo(device)
+    owner = (
+        "import time; from pcsx.system.watchdog import Watchdog; "
+        "device = Watchdog('/rig/watchdog', 60, untimed=True); device.arm(); time.sleep(600)"
+    )
+    service = (
+        f'[Service]\nEnvironment=PYTHONPATH={CHECKOUT}\nExecStart={sys.executable} -c "{owner}"\n'
+    )
+    install(node, {"owner.service": service})
+
+    with open(os.open(device, os.O_RDONLY | os.O_NONBLOCK), "rb", buffering=0) as reader:
+        node.run("systemctl start owner")
+        until(lambda: "watchdog of pcsx" in node.run("systemctl -t scope").stdout, 30, "a holder")
+
+        node.run("systemctl kill --signal=KILL owner; systemctl stop owner")
+        assert node.state("owner") == "failed"
+        assert reader.read(10) == b"\0"
+        assert reader.read(10) is None, "the device has been closed"
+
+
+def test_remote_node_guards_a_unit_until_it_is_deleted():
+    with boot_machine() as machine:
+        # The member is not the system daemon, so any guard on this machine is the remote node's.
+        options = "--name n2 --address 127.0.0.2 --state-dir /tmp/n2 --run-dir /tmp/n2"
+        machine.run(f"systemd-run pcsx daemon {options} --discovery no")
+        until(lambda: not machine.run("test -S /tmp/n2/pcsx.sock").returncode, 30, "the member")
+
+        def run_on_member(words: str) -> None:
+            done = machine.run(f"PCSX_SOCKET=/tmp/n2/pcsx.sock pcsx {words}")
+            assert done.returncode == 0, done.stdout + done.stderr
+
+        def has_guard() -> bool:
+            return "pcsx-guard" in machine.run("systemctl cat guarded").stdout
+
+        run_on_member("cluster setup two n2=127.0.0.2")
+        run_on_member("property set stonith-enabled=false")
+        run_on_member("cluster node add-remote n1 127.0.0.1 --wait=30")
+        run_on_member("resource create guarded systemd:guarded --disabled")
+        until(has_guard, 20, "a guard")
+
+        machine.run("systemctl daemon-reload; systemctl restart guarded")
+        assert machine.state("guarded") == "inactive"
+
+        run_on_member("cluster node delete-remote n1")
+        until(lambda: not has_guard(), 20, "the guard has been removed")

@@ -7,6 +7,7 @@ import contextlib
 import json
 import os
 import select
+import signal
 import subprocess
 import threading
 import time
@@ -16,7 +17,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from tests.live.cluster import SERVICE, Cluster
-from tests.live.daemon_support import brain_of
+from tests.live.daemon_support import brain_of, daemons
 from tests.live.lab import Lab, Machine, until
 
 pytestmark = pytest.mark.live
@@ -26,11 +27,16 @@ PIPE = "/etc/pcsx/watchdog"
 
 
 class FakeWatchdog:
-    """The watchdog of a machine: a pipe's reader that cuts the power when no byte comes in time."""
+    """The watchdog of a machine: a pipe's reader that cuts the power when no byte comes in time.
+
+    As in Linux, the last close without the magic character counts as a feed.
+    """
 
     def __init__(self, machine: Machine, pipe: str = PIPE) -> None:
         self.machine = machine
         self.resets: list[float] = []
+        self.fed_at: float | None = None
+        """When it was last fed; None if it is not armed."""
         self._pipe = machine.place / f"root{pipe}"
         self._pipe.parent.mkdir(parents=True, exist_ok=True)
         os.mkfifo(self._pipe)
@@ -40,18 +46,26 @@ class FakeWatchdog:
 
     def _watch(self) -> None:
         pipe = os.open(self._pipe, os.O_RDONLY | os.O_NONBLOCK)
-        petted: float | None = None
         while not self._over.wait(0.02):
-            received = b""
+            received = None
             if select.select([pipe], [], [], 0)[0]:
                 with contextlib.suppress(BlockingIOError):
                     received = os.read(pipe, 4096)
+
             if received:
-                petted = None if received.endswith(b"V") else time.time()
+                self.fed_at = None if received.endswith(b"V") else time.time()
+            elif received == b"":
+                # A pipe reports its last close for good, unless it is opened anew.
+                closed_pipe = pipe
+                pipe = os.open(self._pipe, os.O_RDONLY | os.O_NONBLOCK)
+                os.close(closed_pipe)
+                if self.fed_at is not None:
+                    self.fed_at = time.time()
+
             if not self.machine.is_on:
-                petted = None
-            elif petted is not None and time.time() - petted > TIMEOUT_S:
-                petted = None
+                self.fed_at = None
+            elif self.fed_at is not None and time.time() - self.fed_at > TIMEOUT_S:
+                self.fed_at = None
                 self.resets.append(self.machine.power_off())
         os.close(pipe)
 
@@ -102,6 +116,25 @@ def test_machine_that_is_cut_off_stays_up_and_one_that_hangs_is_reset(
     second = others[0]
     os.kill(brain_of(second), 19)
     until(lambda: devices[second.name].resets, 20, "a hung brain is ended by the watchdog")
+
+
+def test_hung_daemon_that_is_killed_does_not_postpone_its_reset(
+    guarded: tuple[Cluster, dict[str, FakeWatchdog]],
+):
+    cluster, devices = guarded
+    victim = cluster.holder()
+    device = devices[victim.name]
+    pids = daemons(victim)
+    for pid in pids:
+        os.kill(pid, signal.SIGSTOP)
+
+    until(lambda: time.time() - device.fed_at > TIMEOUT_S / 2, 20, "feeding has ended")
+    last_feed = device.fed_at
+    for pid in reversed(pids):
+        os.kill(pid, signal.SIGKILL)
+
+    until(lambda: device.fed_at != last_feed, 20, "a feed or the reset")
+    assert device.fed_at is None
 
 
 def test_a_daemon_that_is_back_in_time_or_leaves_in_good_order_ends_no_machine(

@@ -1,6 +1,6 @@
 """The daemon with Linux's own watchdog drivers, as a cluster of one emulated machine.
 
-Each script ends by hanging the brain. Feeding ends within half of the timeout after that.
+Most scripts end by hanging the brain. Feeding ends within half of the timeout after that.
 """
 
 import re
@@ -57,6 +57,31 @@ def test_i6300esb_is_loaded_again_despite_a_block_list_and_fires(tmp_path):
     hang_brain
     """
     assert_reset_by_watchdog(run_guest(tmp_path, script, I6300ESB))
+
+
+def test_death_of_its_owner_neither_feeds_the_device_nor_keeps_it_from_the_next(tmp_path):
+    script = f"""
+    modprobe i6300esb
+    own_device() {{
+        "$PYTHON" -c 'if True:
+            import os, sys
+            from pcsx.system.watchdog import Watchdog
+            device = Watchdog("/dev/watchdog0", int(sys.argv[1]))
+            print(device.arm(), device.refused, flush=True)
+            os.kill(os.getpid(), 19)' $1 >/tmp/armed &
+        OWNER=$!
+        until [ -s /tmp/armed ]; do sleep 0.1; done
+        must grep -q ^$1 /tmp/armed
+        rm /tmp/armed
+    }}
+    own_device 120
+    kill -KILL $OWNER
+    own_device {TIMEOUT_S}
+    (sleep {TIMEOUT_S - 1.5}; kill -KILL $OWNER) &
+    count_until_reset
+    """
+    console = run_guest(tmp_path, script, I6300ESB)
+    assert 0.7 * TIMEOUT_S < seconds_until_reset(console) < 1.2 * TIMEOUT_S
 
 
 def test_ipmi_is_found_beside_softdog_loses_its_pretimeout_and_fires(tmp_path):

@@ -544,6 +544,7 @@ class Cluster(Provisioning):
         self._end_daemon(self.machines[id])
 
     def _end_daemon(self, machine: Machine) -> None:
+        self.watchdogs.on_daemon_exit(machine)
         machine.heart = machine.node = None
         machine.boots += 1
         self.disturbances += 1

@@ -38,6 +38,8 @@ class Device:
     """Until when arming and feeding fail."""
     has_lost_timer: bool = False
     """Whether it has stopped counting until the next successful feed."""
+    has_holder: bool = True
+    """Whether another process keeps it open when the daemon dies (`system/watchdog_holder.py`)."""
     fires_after: float | None = None
     """The part of its timeout after which it fires, if that differs from the other machines'."""
 
@@ -70,6 +72,13 @@ class Watchdogs:
                 self._enqueue(machine, lambda: self._feed(machine))
             case DisarmWatchdog():
                 self._enqueue(machine, lambda: self._disarm(machine))
+
+    def on_daemon_exit(self, machine: Machine) -> None:
+        """Feed an armed device whose last descriptor the daemon had, as Linux does at the close."""
+        device = self.devices[machine.id]
+        is_open = machine.watchdog_fires_ms is not None and device.armed_in_boot == machine.boots
+        if is_open and not device.has_holder:
+            self._restart_timer(machine)
 
     def _enqueue(self, machine: Machine, act: Callable[[], None]) -> None:
         cluster = self._cluster

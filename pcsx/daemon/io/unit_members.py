@@ -61,6 +61,8 @@ class MemberUnit:
     """Whether it exists only while it runs, like a command or the handler of one connection."""
     is_scheduled: bool
     """Whether a timer starts it, so that it is expected to exit soon."""
+    needs_boot: bool
+    """Whether it is enabled, and no member starts it. With a start guard, nothing would."""
     is_shared: bool
     """Whether a running unit of another resource triggers it too. The last stop then ends it."""
 
@@ -273,6 +275,10 @@ class _Search:
 
     def _describe(self, unit: _Unit, shared: set[str]) -> MemberUnit:
         timers = [name for name in unit.triggered_by if name.endswith(".timer")]
+        is_enabled = any(name.endswith(".target") for name in unit.started_by)
+        has_starter = any(
+            unit.name in member.starts | member.triggers for member in self._members.values()
+        )
         return MemberUnit(
             name=unit.name,
             path=unit.path,
@@ -281,5 +287,6 @@ class _Search:
             has_job=unit.has_job,
             is_transient=unit.is_transient or unit.name in self._connections,
             is_scheduled=any(name in self._members for name in timers),
+            needs_boot=is_enabled and not has_starter,
             is_shared=unit.name in shared,
         )

@@ -314,9 +314,10 @@ class Units:
                 self._unloaded_drop_ins.remove(unit)
 
             # After a reboot, the members' guards are there before their permits.
+            members: tuple[MemberUnit, ...] = ()
             if self._guards is not None and unit in self._wanted_guards.units:
                 members = await self._find_guardable_members(bus, unit)
-                self._guards.set_members(unit, members)
+                self._guards.set_members(unit, _names_of(members))
 
             code, reason = await self._run_job(bus, "StartUnit", unit)
             if code != OK:
@@ -327,6 +328,8 @@ class Units:
                 return GENERIC, f"exit status 0; {_JOB_HINT}"
             if state not in RUNNING:
                 return GENERIC, f"{unit} is {state}{await self._describe_result(bus, path)}"
+
+            await _start_enabled_members(bus, members)
             return OK, ""
 
     async def _stop(self, bus: Bus, stop: _Stop) -> tuple[int, str]:
@@ -650,14 +653,15 @@ class Units:
         """Let the members of the guarded services share their permits; return those to guard."""
         guarded = set[str]()
         for unit in sorted(wanted.managed_units & wanted.units):
-            members = await self._find_guardable_members(await self.require_bus(), unit)
+            members = _names_of(await self._find_guardable_members(await self.require_bus(), unit))
             guards.set_members(unit, members)
             guarded |= members
 
         # A service without a guard, such as a clone, must be able to start its members anywhere.
         if guarded:
             for unit in sorted(wanted.managed_units - wanted.units):
-                guarded -= await self._find_guardable_members(await self.require_bus(), unit)
+                bus = await self.require_bus()
+                guarded -= _names_of(await self._find_guardable_members(bus, unit))
         return frozenset(guarded)
 
     async def require_bus(self) -> Bus:
@@ -666,15 +670,15 @@ class Units:
             raise Disconnected("the service manager is not responding")
         return bus
 
-    async def _find_guardable_members(self, bus: Bus, unit: str) -> frozenset[str]:
+    async def _find_guardable_members(self, bus: Bus, unit: str) -> tuple[MemberUnit, ...]:
         """Return the members of the service of *unit* that have a unit file, except *unit*."""
         try:
             members = await find_members(bus, unit, self.is_resource)
         except DbusError as error:
             if not error.name.endswith(_NO_UNIT_ERRORS):
                 raise
-            return frozenset()
-        return frozenset(member.name for member in members[1:] if not member.is_transient)
+            return ()
+        return tuple(member for member in members[1:] if not member.is_transient)
 
     async def _follow_state(self, guards: GuardFiles, bus: Bus, unit: str) -> None:
         """Permit *unit* if it is running, and revoke a permit that is left from maintenance."""
@@ -769,6 +773,18 @@ class Units:
             failure = error
         if not done.done():
             done.set_result(failure)
+
+
+def _names_of(members: tuple[MemberUnit, ...]) -> frozenset[str]:
+    return frozenset(member.name for member in members)
+
+
+async def _start_enabled_members(bus: Bus, members: tuple[MemberUnit, ...]) -> None:
+    """Start those of *members* that systemd has skipped at boot because of their guards."""
+    for member in members:
+        if member.needs_boot:
+            with contextlib.suppress(DbusError):  # as at boot, the others do not depend on it
+                await bus.call(MANAGER_PATH, MANAGER, "StartUnit", "ss", member.name, "replace")
 
 
 async def _kill_member(bus: Bus, member: MemberUnit) -> None:

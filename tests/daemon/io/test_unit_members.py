@@ -161,6 +161,18 @@ def test_members_are_permitted_exactly_while_their_unit_is(tmp_path: Path):
     with_rig(tmp_path, body)
 
 
+def test_enabled_member_that_nothing_else_starts_is_started_with_its_unit(tmp_path: Path):
+    async def body(rig: Rig) -> None:
+        declare(rig, "worker PartOf web; setup PartOf web; manual PartOf web", "inactive")
+        declare(rig, "boot.target Wants worker setup; web Wants setup", "inactive")
+        rig.guard("web")
+
+        await rig.do("web", "start")
+        assert list_active(rig) == {"web", "worker"}
+
+    with_rig(tmp_path, body)
+
+
 def test_member_that_becomes_a_resource_keeps_its_own_permit(tmp_path: Path):
     async def body(rig: Rig) -> None:
         declare(rig, "worker PartOf web", "inactive")

@@ -51,12 +51,16 @@ create_cluster() {
 
 # Stops the brain, and prints the time since then until the machine is reset.
 hang_brain() {
-    local heart brain began
+    local heart brain
     heart=$(busybox pidof pcsx-heart)
     for brain in $(cat /proc/$DAEMON/task/$DAEMON/children); do
         [ $brain = "$heart" ] || kill -STOP $brain
     done
+    count_until_reset
+}
 
+count_until_reset() {
+    local began
     now
     began=${NOW/./}
     for _ in {1..300}; do

@@ -200,6 +200,28 @@ def test_restarted_daemon_does_not_arm_its_watchdog_on_an_old_lease():
     assert machine.powered and machine.watchdog_fires_ms is None
 
 
+def kill_hung_daemon_just_before_its_reset(*, has_holder: bool) -> None:
+    cluster = start()
+    lost = place_service(cluster, on_leader=False)
+    machine = cluster.machines[lost]
+    cluster.watchdogs.devices[lost].has_holder = has_holder
+
+    isolate(cluster, lost)
+    machine.hung_ms["node"] = cluster.now_ms + 600_000
+    cluster.until(lambda: machine.watchdog_fires_ms - cluster.now_ms < 300, 20_000, 20)
+    cluster.kill(lost)
+
+    await_takeover(cluster, lost)
+    assert powered_off(cluster) == [lost]
+
+
+def test_death_of_a_hung_daemon_does_not_postpone_its_reset():
+    kill_hung_daemon_just_before_its_reset(has_holder=True)
+
+    with pytest.raises(AssertionError, match="db"):
+        kill_hung_daemon_just_before_its_reset(has_holder=False)
+
+
 def test_hung_daemon_is_reset_before_the_takeover():
     cluster = start()
     lost = place_service(cluster, on_leader=False)
