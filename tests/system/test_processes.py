@@ -5,6 +5,7 @@ import shutil
 import subprocess
 import tempfile
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -17,7 +18,11 @@ type Start = Callable[..., None]
 
 
 def has_process(name: str) -> bool:
-    return subprocess.run(["pgrep", "-x", name], capture_output=True, check=False).returncode == 0
+    for file in Path("/proc").glob("[0-9]*/comm"):
+        with suppress(OSError):  # the process has just exited
+            if file.read_bytes() == f"{name}\n".encode():
+                return True
+    return False
 
 
 @pytest.fixture

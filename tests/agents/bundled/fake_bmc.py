@@ -3,11 +3,14 @@
 import base64
 import hashlib
 import json
+import shutil
 import ssl
 import subprocess
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
+
+import pytest
 
 ROOT = "/redfish/v1"
 SYSTEM = f"{ROOT}/Systems/1"
@@ -49,6 +52,9 @@ class FakeBmc:
         self.reads = 0
         """How often the state of its machine was read."""
         self.lock = threading.Lock()
+
+        if not shutil.which("openssl"):
+            pytest.skip("needs openssl")
         key = place / "bmc.key"
         certificate = place / "bmc.crt"
         subprocess.run(

@@ -170,7 +170,7 @@ def test_of_much_output_the_last_of_it_is_kept():
 
 def test_each_group_is_named_before_its_program_and_ended_after_it():
     naming: list[tuple[str, int]] = []
-    [exit] = run(shell("ps -o pgid= -p $$"), naming=naming)
+    [exit] = run(shell("cut -d' ' -f5 /proc/$$/stat"), naming=naming)
     group = int(exit.stdout)
     assert naming == [("begins", group), ("ends", group)]
 

@@ -1,5 +1,6 @@
 """Nodes find each other by mDNS: without a route, with a late address, with IPv6 alone."""
 
+import shutil
 import subprocess
 import sys
 
@@ -38,6 +39,7 @@ asyncio.run(main())
 """
 
 
+@pytest.mark.skipif(not shutil.which("ip"), reason="needs iproute2")
 @pytest.mark.sample(2)
 @pytest.mark.parametrize("address", ["10.7.0.1/24", "2001:db8:7::1/64"])
 def test_nodes_of_one_name_are_found_once_each(address: str) -> None:

@@ -1,5 +1,6 @@
 """A link's UDP sockets: which packets wake the heart, how they count, and who owns the address."""
 
+import shutil
 import socket
 import subprocess
 import sys
@@ -109,6 +110,7 @@ print(got == data, source[0])
 """
 
 
+@pytest.mark.skipif(not shutil.which("ip"), reason="needs iproute2")
 def test_a_link_may_be_on_a_link_local_address() -> None:
     unshare = ("unshare", "--net", "--map-root-user")
     if subprocess.run((*unshare, "true"), capture_output=True, check=False).returncode:
