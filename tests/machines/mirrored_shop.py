@@ -66,8 +66,7 @@ class Shop:
         self.machines.put("/opt/shop/serve", PROGRAM)
         self.machines.everywhere(f"mkdir -p {DIRECTORY} && sync")
         recipe = f"pcsx recipe app shop command=/opt/shop/serve ip={VIP} port={PORT} {options}"
-        if not self.machines.pcsx_release:
-            recipe += " backup=none"
+        recipe += " backup=none"
         self.cluster.run(f"{recipe} --wait={PATIENCE_S}" if waits else recipe)
 
     def ask(self, request: object, timeout_s: float) -> str | None:
