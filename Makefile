@@ -16,6 +16,8 @@ LABS ?= 2
 MACHINE_LABS = $(if $(IN_GATE),$(LABS),1)
 # `make test LEVEL=all` runs all tests that do not need root; `make test-live LEVEL=gate` runs only the live tests in the gate.
 LEVEL ?=
+# `make test DEFERRED=FILE` lists the skipped tests there, and `make test-deferred DEFERRED=FILE` runs them.
+DEFERRED ?=
 # `make mutants SEED=2` draws another sample.
 SEED ?= 1
 # `make qualify STEPS="live storm"` runs only those steps.
@@ -40,7 +42,7 @@ PREFIX ?= /opt/pcsx
 # release its sources.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: help python setup compiled demo test lint tests test-longer test-live test-machines storm qualify mutants bench generated docs runtime deb rpm install uninstall onefile try-onefile checksums clean
+.PHONY: help python setup compiled demo test lint tests test-deferred test-longer test-live test-machines storm qualify mutants bench generated docs runtime deb rpm install uninstall onefile try-onefile checksums clean
 
 help:
 	@echo "make demo       demonstrate a failover in a three-node cluster on loopback"
@@ -99,7 +101,11 @@ test: setup
 	$(MAKE) --no-print-directory --jobs=2 lint tests
 
 tests: compiled
-	$(PYTEST) -n $(JOBS) --dist worksteal -m "$(PURE)" $(NOT_QUICK)
+	$(PYTEST) -n $(JOBS) --dist worksteal -m "$(PURE)" $(NOT_QUICK) $(DEFERRED:%=--defer-skipped=%)
+
+test-deferred: compiled
+	$(PYTEST) -n $(JOBS) --dist worksteal -m "$(PURE)" --only-deferred=$(DEFERRED) \
+		$$(cut -d: -f1 $(DEFERRED) | sort -u)
 
 test-longer: compiled
 	$(PYTEST) -n $(JOBS) --dist worksteal -m "(gate or cluster) and not live and not slow" \

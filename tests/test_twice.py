@@ -65,6 +65,22 @@ def test_a_time_out_is_repeated_and_named_with_the_skipped_tests(tmp_path: Path)
     ]
 
 
+def test_skipped_tests_are_deferred_to_a_run_that_has_what_they_need(tmp_path: Path):
+    (tmp_path / "test_tape_module.py").write_text(
+        "import os, pytest\n"
+        "if 'TAPE' not in os.environ: pytest.skip('no tape', allow_module_level=True)\n"
+        "def test_rewind(): pass\n"
+    )
+    (tmp_path / "test_other.py").write_text("def test_tape_is_not_needed(): pass")
+
+    first = run(tmp_path, "tape", "-n1", "--defer-skipped=deferred")
+    assert first.returncode == 0 and "skipped 1:" not in first.stdout
+
+    second = run(tmp_path, "tape", "-v", "--only-deferred=deferred", TAPE="yes")
+    assert "test_rewind PASSED" in second.stdout and "1 passed" in second.stdout
+    assert second.stdout.splitlines()[-1] == "skipped 1: needs a tape drive"
+
+
 @pytest.mark.parametrize("chosen", ["wrong_once or late_once", "late_always"])
 def test_a_failed_assertion_and_a_second_time_out_fail_the_run(tmp_path: Path, chosen: str):
     ran = run(tmp_path, chosen)

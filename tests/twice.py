@@ -6,6 +6,9 @@ count the skipped ones by reason. They are also appended to the file that `PCSX_
 
 If `PCSX_TEST_RECORD` names a record (`results.py`), each result is added to it, and the files whose
 tests have all passed there are left out. The tests of one file may depend on each other.
+
+`--defer-skipped=FILE` lists the skipped tests in that file instead of counting them, so that
+`--only-deferred=FILE` can run them on a system that has the programs that they need.
 """
 
 import json
@@ -42,6 +45,8 @@ def is_time_out(error: BaseException) -> bool:
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--outcomes", help="file for the failures and the reasons of skipped tests")
     parser.addoption("--only", action="append", default=[], help="run no test but this one")
+    parser.addoption("--defer-skipped", type=Path, help="file for the names of the skipped tests")
+    parser.addoption("--only-deferred", type=Path, help="run only the tests in that file")
     parser.addoption("--record", type=Path, help="file with the results of earlier runs")
     parser.addoption("--variant", default="", help="what sets this run apart in that file")
 
@@ -80,10 +85,23 @@ def pytest_configure(config: pytest.Config) -> None:
         config.pluginmanager.register(Recorder(*map(config.getoption, ("record", "variant"))))
 
 
+def _function_of(test: str) -> str:
+    """Return *test* without its parameters, which may depend on the data that was missing."""
+    return test.partition("[")[0]
+
+
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     if only := config.getoption("only"):
         items[:] = [item for item in items if item.nodeid in only]
+    elif listing := config.getoption("only_deferred"):
+        deferred = set(listing.read_text().splitlines())
+        # A module that is skipped as a whole is listed under the name of its file.
+        items[:] = [
+            item
+            for item in items
+            if _function_of(item.nodeid) in deferred or item.nodeid.partition("::")[0] in deferred
+        ]
     elif record := config.getoption("record"):
         done = {
             last.test
@@ -105,10 +123,18 @@ def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> Non
     if hasattr(config, "workerinput"):
         return
     failures = [*terminalreporter.getreports("failed"), *terminalreporter.getreports("error")]
+    skipped = terminalreporter.getreports("skipped")
+    if listing := config.getoption("defer_skipped"):
+        # Append, because the repetition after a time-out has the same options.
+        with listing.open("a") as file:
+            file.writelines(f"{_function_of(report.nodeid)}\n" for report in skipped)
+        if not config.getoption("only"):  # a repeated test that is skipped must fail the run
+            skipped = []
+
     outcomes = {
         "late": [each.nodeid for each in failures if getattr(each, "timed_out", False)],
         "wrong": [each.nodeid for each in failures if not getattr(each, "timed_out", False)],
-        "skipped": [*map(_reason_of, terminalreporter.getreports("skipped"))],
+        "skipped": [*map(_reason_of, skipped)],
     }
     Path(config.getoption("outcomes")).write_text(json.dumps(outcomes))
 
