@@ -1,8 +1,8 @@
 """A faster drop-in `dataclass`, for the classes that are loaded on every start of the program.
 
-The standard one compiles six methods for each class, and with it, a command or a scheduler run
-takes 8 to 16 % more CPU time. Here the classes share all methods except `__init__`, which is
-compiled on first use. mypy, `replace`, `fields`, `match` and `pickle` work as usual.
+The standard one compiles six methods for each class, and with it, a command takes 8 to 20 % more
+CPU time even though its imports are lazy. Here the classes share all methods except `__init__`,
+which is compiled on first use. mypy, `replace`, `fields`, `match` and `pickle` work as usual.
 
 Only mypy enforces `frozen`, because guarded objects take twice as long to create. The tests call
 `guard_frozen` to enforce it at run time too.

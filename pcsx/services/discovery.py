@@ -10,7 +10,7 @@ from pcsx.catalog.tables import SERVICES
 def import_from_services(module: str, package: str = "pcsx.services") -> list[ModuleType]:
     """Import the *module*, such as `readiness`, of each service that has one.
 
-    Call this at the top of a module. A daemon that did so later might get the files of an upgrade.
+    Call this at the top of a module. A daemon that did so later would wait for the disk.
     """
     (directory,) = import_module(package).__path__
     return [
