@@ -543,6 +543,7 @@ IMPORTING_A_SERVICE = {
     "pcsx.shell.services.hetzner.commands.membership": "setup, join and removal keep server IDs",
     "pcsx.services.job.config": "the logs and the comparison of files need the units of a job",
     "pcsx.services.compose.launchers": "a lease does not cover a unit that launches containers",
+    "pcsx.services.compose.agent.lease": "the daemon keeps the slice in which a stack runs",
     "pcsx.services.job.swapping": "a command that a job runs records its stop of the service",
     "pcsx.services.nfs.rules": "`review.py` lists all rules, in their order",
     "pcsx.services.hetzner.rules": "the same",

@@ -1,5 +1,7 @@
 """The lease's filter and freezer on a real kernel and a real systemd, as the network sees them."""
 
+import json
+import shutil
 import socket
 import sys
 from collections.abc import Iterator
@@ -7,14 +9,25 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from pcsx.services.compose.agent.lease import locate_slice
+from pcsx.services.ocf.call import NOT_CONFIGURED
+from tests.live.images import image
 from tests.live.lab import Lab, until
-from tests.live.lease_support import HOUR_MS, WRITER, LeasedMachine, Observer, open_outside
+from tests.live.lease_support import (
+    HOUR_MS,
+    OBSERVER,
+    WRITER,
+    LeasedMachine,
+    Observer,
+    open_outside,
+)
 from tests.live.systemd import SystemdMachine
 
 pytestmark = pytest.mark.live
 
 NGINX = "ocf:heartbeat:nginx"
 NGINX_CONFIG = """pid /run/nginx.pid;
+error_log /run/nginx.log;
 events {
 }
 http {
@@ -311,6 +324,63 @@ def test_server_that_was_started_by_hand_is_a_gap_until_its_restart(node):
     node.run(by_hand)
     node.operate("web", "monitor")
     await_gap(node, "web", "not-restarted")
+
+
+# --- stacks ---
+
+STACK = "ocf:pcsx:compose"
+DOCKER_SETTINGS = {
+    "storage-driver": "vfs",
+    "iptables": False,
+    "bridge": "none",
+    "ip-forward": False,
+}
+
+
+def run_container(node: LeasedMachine, name: str, *options: str) -> None:
+    """Start a writer in a container, as the agent would for the project `shop`."""
+    loop = f"while echo {name} 1 0; do sleep 0.02; done | nc {OBSERVER[0]} {OBSERVER[1]}"
+    label = "--label=com.docker.compose.project=shop"
+    limits = "--network=host --ulimit=nofile=1024"
+    node.run(f"docker run -d {label} {limits} {' '.join(options)} lab /bin/sh -c '{loop}'")
+    node.observer.await_writes(name)
+
+
+@pytest.mark.skipif(not shutil.which("dockerd", path="/usr/sbin:/usr/bin"), reason="needs Docker")
+def test_containers_of_a_stack_are_covered_by_its_slice(node):
+    node.machine.put("/etc/docker/daemon.json", json.dumps(DOCKER_SETTINGS).encode())
+    node.machine.put("/srv/image.tar", image())
+    # The engine must not load modules or tune the kernel, which are the host's.
+    node.run(
+        "ln -sf /bin/true /usr/sbin/modprobe; mount --bind -o ro /proc/sys/kernel /proc/sys/kernel"
+    )
+    node.run("systemctl start docker && docker import /srv/image.tar lab")
+    in_slice = f"--cgroup-parent={locate_slice('shop').name}"
+
+    assert node.cover("stack", STACK, project="shop") is None
+    run_container(node, "first", in_slice)
+    node.call("lease", 0)
+    assert node.observer.count_within("first") == 0
+
+    node.call("discard")
+    node.call("lease", HOUR_MS)
+    assert node.observer.count_within("first", 2) == 0
+    until(lambda: not node.run("docker ps --quiet"), 30, "the container is killed")
+
+    # The start gets as far as the agent, which has no file.
+    node.operate("stack", "stop")
+    node.operate("stack", "start", expected=NOT_CONFIGURED)
+    run_container(node, "second", in_slice)
+    assert node.call("gaps") == {}
+
+    run_container(node, "outside")
+    await_gap(node, "stack", "not-restarted")
+
+
+def test_stack_that_podman_runs_is_a_gap(node):
+    resources = {"stack": (STACK, {"project": "shop", "engine": "podman"})}
+
+    assert node.call("cover", resources) == {"stack": "foreign-processes"}
 
 
 # --- gaps ---

@@ -82,7 +82,7 @@ class _Writer:
         self.data += b"\0" * (-len(self.data) % to)
 
     def put(self, signature: str, value: Any) -> None:
-        """Encode *value*: a number, a string, or a list of them."""
+        """Encode *value*: a number, a string, a list, a struct, or a variant with its signature."""
         code = signature[0]
         if code in _NUMBERS:
             form = struct.Struct("<" + _NUMBERS[code])
@@ -104,6 +104,13 @@ class _Writer:
             for item in value:
                 self.put(signature[1:], item)
             struct.pack_into("<I", self.data, length_offset, len(self.data) - start)
+        elif code == "(":
+            self.pad(8)
+            for field_signature, field in zip(split(signature[1:-1]), value, strict=True):
+                self.put(field_signature, field)
+        elif code == "v":
+            self.put("g", value[0])
+            self.put(*value)
         else:
             raise ValueError(f"cannot encode the D-Bus type {signature}")
 

@@ -32,6 +32,7 @@ from pcsx.daemon.io.lease.draining import list_cgroup_ids, wait_for_delivery
 from pcsx.daemon.io.lease.filters import FilterState
 from pcsx.daemon.io.lease.processes import ProcessCoverage, ServiceManager
 from pcsx.daemon.io.lease.services import AgentService, CoveredService, UnitService
+from pcsx.daemon.io.lease.stacks import SliceService
 from pcsx.daemon.io.started import RUNNING_CODES
 from pcsx.daemon.io.threads import in_a_thread
 from pcsx.system.mounts import watch_mounts
@@ -253,6 +254,10 @@ class LeaseEnforcer:
         if action.task == "start" and exit.code == OK and isinstance(service, UnitService):
             self._begin_task(processes.verify_start(service))
 
+        # A migration may start containers in its slice next, and an adopted stack has none there.
+        if isinstance(service, SliceService) and is_running != was_running:
+            self._begin_task(processes.check([service]))
+
         # First, or the DC could learn that it is running, but not that it is running unfiltered.
         self._report_gaps(processes)
         self._pipe.exited(child, exit)
@@ -319,7 +324,7 @@ class LeaseEnforcer:
         waits[1].cancel()
 
         # A start that was ordered under an earlier lease could be a second copy.
-        if discards != processes.discards or service.filter.state is not FilterState.ON:
+        if discards != processes.discards or not service.is_ready:
             raise _CannotStart("the services of an earlier lease are still being stopped")
 
     async def _prepare_start(self, processes: ProcessCoverage, service: CoveredService) -> None:

@@ -28,16 +28,17 @@ from pcsx.daemon.io.lease.filters import (
     list_filter_names,
     name_filter,
 )
+from pcsx.daemon.io.lease.kinds import can_cover, create_service
 from pcsx.daemon.io.lease.network_mounts import list_network_mounts
 from pcsx.daemon.io.lease.services import (
     AgentService,
     CoveredService,
     UnitService,
-    can_cover,
-    create_service,
     remove_empty_cgroups,
 )
+from pcsx.daemon.io.lease.stacks import SliceService, remove_unused_slices
 from pcsx.daemon.io.threads import in_a_thread
+from pcsx.services.compose.agent.lease import record_pause
 from pcsx.system import cgroups
 
 MANAGER_S: Final = 30.0
@@ -77,6 +78,8 @@ class ProcessCoverage:
         self._resources: Sequence[LeasedResource] = ()
         self.services: dict[str, CoveredService] = {}
         """By the id of the resource. One that is missing here has a gap."""
+        self._unknown: set[str] = set()
+        """The resources whose processes cannot be found."""
         self._filters: dict[str, ProcessFilter] = {}
         """All that are pinned, by name, including those of resources that are no longer covered."""
         for name in list_filter_names(deadline):
@@ -106,8 +109,12 @@ class ProcessCoverage:
         self._resources = resources
         previous = self.services
         self.services = {}
+        self._unknown = {resource.id for resource in resources if not can_cover(resource)}
 
-        for resource in filter(can_cover, resources):
+        for resource in resources:
+            if resource.id in self._unknown:
+                continue
+
             service = previous.get(resource.id)
             if service is None or service.resource != resource:
                 service = self._create_service(resource, service)
@@ -169,7 +176,8 @@ class ProcessCoverage:
         """Return why the end of the lease would not silence *resource*."""
         service = self.services.get(resource.id)
         if service is None:
-            return LeaseGap.KERNEL if can_cover(resource) else LeaseGap.FOREIGN_PROCESSES
+            is_unknown = resource.id in self._unknown
+            return LeaseGap.FOREIGN_PROCESSES if is_unknown else LeaseGap.KERNEL
         if self._ignores_drop_ins and isinstance(service, UnitService):
             return LeaseGap.KERNEL
         return service.find_gap(self._network_mounts)
@@ -219,10 +227,10 @@ class ProcessCoverage:
             else:
                 service.has_failed = isinstance(service, UnitService) and not is_installed
 
-    def record_failure(self, service: CoveredService, error: OSError) -> None:
+    def record_failure(self, service: CoveredService, reason: object) -> None:
         """Give *service* a gap, until a check succeeds."""
         if not service.has_failed:
-            self._warn(f"the lease cannot cover {service.resource.id} ({error.strerror})")
+            self._warn(f"the lease cannot cover {service.resource.id} ({reason})")
         service.has_failed = True
 
     async def verify_start(self, service: UnitService) -> None:
@@ -244,21 +252,28 @@ class ProcessCoverage:
     def _list_unit_services(self) -> list[UnitService]:
         return [service for service in self.services.values() if isinstance(service, UnitService)]
 
+    def _list_stacks(self) -> list[SliceService]:
+        return [service for service in self.services.values() if isinstance(service, SliceService)]
+
     async def _inspect(self, service: CoveredService, is_start: bool) -> bool:
         """Return whether the units of *service*, if it has any, are up to date."""
-        if not isinstance(service, UnitService):
+        if isinstance(service, AgentService):
             return True
 
         installed = self._drop_ins.list_units(service.filter.unit_pin)
         try:
             async with asyncio.timeout(MANAGER_S):
                 bus = await self._manager.require_bus()
-                await service.inspect(bus, self._manager.is_resource, installed, is_start=is_start)
+                if isinstance(service, UnitService):
+                    is_resource = self._manager.is_resource
+                    await service.inspect(bus, is_resource, installed, is_start=is_start)
+                elif isinstance(service, SliceService):
+                    await service.renew_slice(bus)
         except TimeoutError, Disconnected:
             service.check_soon()  # what is known stays true while systemd is executed again
             return False
-        except DbusError:  # for example, the name of its unit is invalid
-            service.units = None
+        except DbusError as error:  # for example, the name of its unit is invalid
+            self.record_failure(service, str(error))
             return False
         return True
 
@@ -331,6 +346,7 @@ class ProcessCoverage:
                 filter.remove()
                 del self._filters[filter.name]
                 remove_empty_cgroups(filter)
+                remove_unused_slices(self._list_stacks())
 
     # --- the pause --------------------------------------------------------------------------------
 
@@ -341,18 +357,22 @@ class ProcessCoverage:
             await self._freeze_now()
 
     async def _freeze_now(self) -> None:
-        self._extend_timeouts()
+        self._excuse_pause()
         await in_a_thread(partial(freezer.freeze_processes, list(self._filters.values())))
 
-    def _extend_timeouts(self) -> None:
+    def _excuse_pause(self) -> None:
+        """Keep systemd and the container engine from taking the pause for a failure."""
         services = self._list_unit_services()
         freezer.extend_timeouts(pid for service in services for pid in service.notifying_pids)
+
+        if self._list_stacks():
+            record_pause()
 
     async def thaw(self) -> None:
         """Let the frozen processes go on."""
         async with self._freezer_lock:
             if self.is_frozen:
-                self._extend_timeouts()
+                self._excuse_pause()
             await in_a_thread(partial(freezer.thaw_processes, list(self._filters.values())))
             self.is_frozen = False
 
@@ -395,6 +415,7 @@ class ProcessCoverage:
         is_undisturbed = discards == self.discards and service.operations <= operations_max
         if is_undisturbed and service.filter.state is FilterState.OFF:
             self._renew(service, service.record_discard)
+            service.check_soon()
 
     async def end_start(self, service: CoveredService, *, is_certain: bool) -> None:
         """Silence what *service* has left behind. Only a stop *is_certain* to have ended it all."""

@@ -7,12 +7,11 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from pcsx.catalog.tables import AGENTS_BY_KEY
 from pcsx.common.lease_model import LeaseGap
 from pcsx.daemon.effects import LeasedResource
 from pcsx.daemon.io.dbus import Bus
 from pcsx.daemon.io.lease import escapes
-from pcsx.daemon.io.lease.filters import ProcessFilter, list_programs
+from pcsx.daemon.io.lease.filters import FilterState, ProcessFilter, list_programs
 from pcsx.daemon.io.lease.service_units import (
     InspectedUnit,
     ServiceCommand,
@@ -49,6 +48,11 @@ class CoveredService:
         self.check_at_s = 0.0
         self._interval_s = CHECK_MIN_S
         self._escape: LeaseGap | None = None
+
+    @property
+    def is_ready(self) -> bool:
+        """Whether a start would run behind the current filter, if there is no gap."""
+        return self.filter.state is FilterState.ON
 
     def find_gap(self, network_mounts: Sequence[str]) -> LeaseGap | None:
         """Return why the end of the lease would not silence it, as far as the last check shows."""
@@ -295,20 +299,3 @@ def remove_empty_cgroups(filter: ProcessFilter) -> None:
         for cgroup in own.glob(f"{_name_cgroups(filter)}*"):
             with suppress(OSError):  # it has processes
                 cgroup.rmdir()
-
-
-def can_cover(resource: LeasedResource) -> bool:
-    """Return whether it is known where the processes of *resource* run."""
-    return plan_units(resource) is not None or bool(_list_server_programs(resource))
-
-
-def create_service(resource: LeasedResource, filter: ProcessFilter) -> CoveredService:
-    """Return the service for a *resource* that the lease `can_cover`."""
-    if (plan := plan_units(resource)) is not None:
-        return UnitService(resource, filter, plan)
-    return AgentService(resource, filter, _list_server_programs(resource))
-
-
-def _list_server_programs(resource: LeasedResource) -> tuple[str, ...]:
-    agent = AGENTS_BY_KEY.get(resource.agent)
-    return agent.server_programs if agent else ()

@@ -27,6 +27,7 @@ from pcsx.services.compose.agent.containers import (
 )
 from pcsx.services.compose.agent.engine import Engine, EngineError
 from pcsx.services.compose.agent.firewall import repair_firewall
+from pcsx.services.compose.agent.lease import locate_slice, was_just_paused
 from pcsx.services.compose.agent.lone_restarts import LoneRestarts, find_fatal_failure
 from pcsx.services.compose.agent.reading import CannotRun, read_stack, run_compose
 from pcsx.services.compose.agent.record import (
@@ -95,7 +96,12 @@ def prepare(engine: Engine, settings: StackSettings, version: str = "") -> Prepa
     repair_firewall(engine, stack)
     volumes.mirror_volumes(engine, settings, stack, os.environ.get("PCSX_NODE", ""))
 
-    override = render_override(stack, original, settings, version)
+    # The slice exists if the node's lease covers the stack.
+    lease_slice = locate_slice(settings.project)
+    is_leased = engine.name == DOCKER and lease_slice.is_dir() and not file.has_cgroup_parent()
+
+    cgroup_parent = lease_slice.name if is_leased else ""
+    override = render_override(stack, original, settings, version, cgroup_parent)
     write_file(locate_override(settings.project), override)
     return PreparedStack(record, file.list_variables())
 
@@ -226,6 +232,10 @@ def monitor(engine: Engine, settings: StackSettings) -> None:
     if record is None or record.container_ids != _list_ids(containers):
         record = _adopt(engine, settings, record, containers)
     _require_no_restart_policy(engine, containers)
+
+    # The engine's health checks went on while the containers were frozen.
+    if was_just_paused():
+        containers = [container._replace(health="") for container in containers]
 
     failures = list(find_failures(record.stack.services, containers, record.completed))
     failure = find_fatal_failure(engine, settings, record.stack, failures)

@@ -52,6 +52,10 @@ class ComposeFile:
         services = tuple(self._read_service(name) for name in sorted(self._services))
         return Stack(self._project, services, tuple(sorted(set(self.list_files()))))
 
+    def has_cgroup_parent(self) -> bool:
+        """Return whether any service chooses its own place among the cgroups."""
+        return any(definition.get("cgroup_parent") for definition in self._services.values())
+
     def list_variables(self) -> list[tuple[str, str]]:
         """Return the name and value of each variable, so that passwords can be masked."""
         return [pair for service in self._services.values() for pair in _variables(service)]
@@ -272,7 +276,9 @@ def choose_podman_project(document: object, directory: str, dotenv: str) -> str:
     return re.sub(r"[^-_a-z0-9]", "", min(names, default=basename(directory).lower()))
 
 
-def render_override(stack: Stack, original: Stack, settings: StackSettings, version: str) -> str:
+def render_override(
+    stack: Stack, original: Stack, settings: StackSettings, version: str, cgroup_parent: str = ""
+) -> str:
     """Return a Compose file that leaves restarts to the cluster. JSON is also valid YAML.
 
     It also mounts the anonymous volumes that have a name in *stack*, but not in its *original*.
@@ -286,6 +292,8 @@ def render_override(stack: Stack, original: Stack, settings: StackSettings, vers
             # A pull during a failover could bring another version than the data was written by.
             "pull_policy": "never",
         }
+        if cgroup_parent:
+            override["cgroup_parent"] = cgroup_parent
         if service.has_deploy_policy:
             override["deploy"] = {"restart_policy": {"condition": "none", "max_attempts": 0}}
         if service.name in settings.images or service.image in settings.pins.values():

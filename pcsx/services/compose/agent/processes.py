@@ -23,7 +23,9 @@ _DOCKER_CGROUP: Final = re.compile(r"/docker[-/]([0-9a-f]{64})")
 _PODMAN_CGROUP: Final = re.compile(r"/libpod-(?:payload-)?([0-9a-f]{64})")
 
 DaemonSettings = TypedDict(
-    "DaemonSettings", {"data-root": str, "iptables": bool, "firewall-backend": str}, total=False
+    "DaemonSettings",
+    {"data-root": str, "iptables": bool, "firewall-backend": str, "exec-opts": list[str]},
+    total=False,
 )
 
 

@@ -66,6 +66,7 @@ def _build_call(unit: str, request: ExecuteRequest) -> list[str]:
     # program must outlast that program's further failures.
     if request["like_unit"] and _is_active(request["like_unit"]):
         settings.append(f"PartOf={request['like_unit']}")
+        settings += _read_lease_filters(request["like_unit"])
 
     # The shell finds a relative program, and turns a signal into a status. systemd would report
     # SIGTERM as a success.
@@ -78,6 +79,12 @@ def _build_call(unit: str, request: ExecuteRequest) -> list[str]:
 
 def _is_active(unit: str) -> bool:
     return run_program(["systemctl", "is-active", "--quiet", "--", unit]).returncode == 0
+
+
+def _read_lease_filters(unit: str) -> list[str]:
+    """Return the settings that silence another unit together with *unit* when the lease ends."""
+    query = ["systemctl", "show", "--value", "--property=IPEgressFilterPath", "--", unit]
+    return [f"IPEgressFilterPath={path}" for path in run_program(query).stdout.split()]
 
 
 def _read_settings(unit: str) -> list[str]:

@@ -72,6 +72,17 @@ def test_override_also_replaces_the_policy_under_deploy():
     assert override["deploy"]["restart_policy"]["condition"] == "none"
 
 
+def test_override_puts_the_containers_into_a_slice_only_if_there_is_one():
+    stack = read({})
+
+    def render(cgroup_parent: str) -> dict[str, object]:
+        override = render_override(stack, stack, SETTINGS, "", cgroup_parent)
+        return dict(json.loads(override)["services"]["web"])
+
+    assert render("shop.slice")["cgroup_parent"] == "shop.slice"
+    assert "cgroup_parent" not in render("")
+
+
 def test_default_project_is_that_of_podman_compose():
     variable = "A=1\nCOMPOSE_PROJECT_NAME='store'\n"
     assert choose_podman_project({}, SETTINGS.directory, "") == "myshop"
