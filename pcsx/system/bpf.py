@@ -160,19 +160,14 @@ def create_hash(name: str, *, key_bytes: int, value_bytes: int, entries_max: int
 
 def read_hash(map_: int, *, key_bytes: int, value_bytes: int) -> dict[bytes, bytes]:
     """Return the entries of the hash map *map_*."""
-    entries = {}
+    entries: dict[bytes, bytes] = {}
     key = None
     while True:
         try:
             key = _call_with_entry(BpfCommand.MAP_GET_NEXT_KEY, map_, key, bytes(key_bytes))
         except FileNotFoundError:  # that was the last one
             return entries
-        entries[key] = read_entry(map_, key, value_bytes=value_bytes)
-
-
-def read_entry(map_: int, key: bytes, *, value_bytes: int) -> bytes:
-    """Return the value of *key*, or raise `FileNotFoundError`."""
-    return _call_with_entry(BpfCommand.MAP_LOOKUP_ELEM, map_, key, bytes(value_bytes))
+        entries[key] = _call_with_entry(BpfCommand.MAP_LOOKUP_ELEM, map_, key, bytes(value_bytes))
 
 
 def store_entry(map_: int, key: bytes, value: bytes) -> None:

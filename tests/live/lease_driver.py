@@ -11,6 +11,7 @@ import sys
 from collections.abc import Coroutine
 from dataclasses import replace
 from itertools import count
+from pathlib import Path
 from typing import Any
 
 from pcsx.agents.invoke import Call, Host, invocation_of
@@ -22,6 +23,7 @@ from pcsx.daemon.events import CoverageChecked, ServicesDiscarded
 from pcsx.daemon.io.children import Children, boottime_ms
 from pcsx.daemon.io.lease.deadline import open_machine_deadline
 from pcsx.daemon.io.lease.enforcer import LeaseEnforcer, OperationPipe
+from pcsx.daemon.io.lease.reaper_timer import ReaperTimer
 from pcsx.daemon.io.units import Units
 
 SOCKET = "/rig/lease.sock"
@@ -60,6 +62,11 @@ class Driver:
             feed=self._on_event,
             warn=lambda text: print(text, file=sys.stderr),
             manager=self._units,
+            reaper=ReaperTimer(
+                Path("/run/pcsx/lease-reaper"),
+                on_reaped=lambda: print("the brain would restart", file=sys.stderr),
+                warn=lambda text: print(text, file=sys.stderr),
+            ),
         )
 
     def _begin(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:

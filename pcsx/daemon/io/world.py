@@ -42,6 +42,7 @@ from pcsx.daemon.io.frame_socket import FrameSocket
 from pcsx.daemon.io.guard_files import GuardFiles
 from pcsx.daemon.io.lease.deadline import SharedDeadline
 from pcsx.daemon.io.lease.enforcer import LeaseEnforcer, OperationPipe
+from pcsx.daemon.io.lease.reaper_timer import ReaperTimer
 from pcsx.daemon.io.listener import Listener
 from pcsx.daemon.io.own_addresses import own_addresses, source_to
 from pcsx.daemon.io.pacemaker_watch import PacemakerWatch
@@ -53,6 +54,7 @@ from pcsx.daemon.io.searches import Searches
 from pcsx.daemon.io.staged_files import StagedFiles
 from pcsx.daemon.io.state import StateDirectory, read_bootstrap_key
 from pcsx.daemon.io.streams import Streams
+from pcsx.daemon.io.supervisor import EXIT_RESTART
 from pcsx.daemon.io.threads import in_a_thread
 from pcsx.daemon.io.units import Units
 from pcsx.daemon.io.worker import WorkerProcess
@@ -277,6 +279,11 @@ class World:
             feed=self.feed,
             warn=lambda text: log("lease", text, Priority.WARNING),
             manager=self._units,
+            reaper=ReaperTimer(
+                Path(self._settings.run_dir, "lease-reaper"),
+                on_reaped=self._restart_after_reaper,
+                warn=lambda text: log("lease", text, Priority.WARNING),
+            ),
             running=[instance for instance, _ in node.life_cycle.host.started]
             if isinstance(node, Brain)
             else (),
@@ -560,6 +567,13 @@ class World:
         elif not self._container_pipes.call(child, invocation):
             self._poweroff_wait.watch(child, invocation)
             self._children.spawn(child, invocation)
+
+    def _restart_after_reaper(self) -> None:
+        """Have a new brain probe the resources, because this one takes them for running."""
+        text = "restarting, because the services were ended while the daemon was not responding"
+        log("lease", text, Priority.WARNING)
+        self._exit_status = EXIT_RESTART
+        self._turn_soon()
 
     def _on_child_exit(self, child: int, exit: Exit) -> None:
         self._lease.on_exit(child, exit)

@@ -93,14 +93,6 @@ class AddressTable:
             addresses[ip] = CoveredAddress(ip, os.fsdecode(nic.rstrip(b"\0")), bool(is_discarded))
         return addresses
 
-    def is_discarded(self, ip: bytes) -> bool:
-        """Return whether *ip* has an entry that says so."""
-        try:
-            value = bpf.read_entry(self.descriptor, _encode_key(ip), value_bytes=_VALUE.size)
-        except FileNotFoundError:
-            return False
-        return bool(_VALUE.unpack(value)[0])
-
     def store(self, address: CoveredAddress) -> None:
         """Add or replace the entry of *address*."""
         value = _VALUE.pack(address.is_discarded, os.fsencode(address.nic))
@@ -109,6 +101,17 @@ class AddressTable:
     def delete(self, ip: bytes) -> None:
         """Delete the entry of *ip*."""
         bpf.delete_entry(self.descriptor, _encode_key(ip))
+
+    def discard(self) -> None:
+        """Silence all addresses, whatever lease follows, and remove them."""
+        addresses = self.read().values()
+        # This comes first, because a monitor restores an address that has gone missing.
+        for address in addresses:
+            self.store(address._replace(is_discarded=True))
+
+        for address in addresses:
+            with suppress(OSError):  # it is silent, and the next check of the filter tries again
+                address.remove()
 
     def destroy(self) -> None:
         """Unpin the map. The object cannot be used afterwards."""

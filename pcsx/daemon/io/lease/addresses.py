@@ -9,7 +9,7 @@ import errno
 import os
 import re
 import socket
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Set
 from contextlib import suppress
 from typing import Final, NamedTuple
 
@@ -56,19 +56,14 @@ class _Attachment(NamedTuple):
 
 
 class AddressFilter:
-    """The filter that reads *deadline*. The methods block, and only one may run at a time.
-
-    *warn* gets the reason for each new gap of the kernel.
-    """
+    """The filter that reads *deadline*. The methods block, and only one may run at a time."""
 
     def __init__(
         self,
         deadline: SharedDeadline,
-        warn: Callable[[str], None],
         choose_hook: Callable[[str], EgressHook] = choose_egress_hook,
     ) -> None:
         self._deadline = deadline
-        self._warn = warn
         self._choose_hook = choose_hook
 
         is_pinned = (deadline.directory / PIN_NAME).exists()
@@ -78,61 +73,61 @@ class AddressFilter:
         """By interface. The programs of an earlier daemon may be of another release."""
         self._uplinks: set[int] | None = None
         """The interfaces that had to have the filter at the last check."""
-        self._failure = ""
 
-    def cover(self, resources: Iterable[LeasedResource]) -> dict[str, LeaseGap]:
-        """Filter exactly the addresses of *resources*, and return their gaps by id.
+        self.discarded = frozenset[bytes]()
+        """The addresses that are silent until `release`, as of the last call."""
+
+    @property
+    def is_installed(self) -> bool:
+        """Whether an interface may have the filter."""
+        return self._table is not None
+
+    def cover(
+        self, resources: Iterable[LeasedResource], released: Set[bytes] = frozenset()
+    ) -> dict[str, LeaseGap]:
+        """Filter exactly the addresses of *resources*, `release` some, and return the gaps by id.
 
         An id may appear with several sets of parameters. Call this again when interfaces, addresses
-        or tc filters have changed.
+        or tc filters have changed. Raise `OSError` unless all interfaces have the filter.
         """
         parsed = [(resource.id, parse_address(resource)) for resource in resources]
-        wanted = {address.ip: address for _, address in parsed if address}
-
         try:
-            self._apply(wanted)
-        except OSError as error:
-            failure = f"the lease cannot cover virtual IPs ({error.strerror})"
-            if failure != self._failure:
-                self._warn(failure)
-            self._failure = failure
-            return {id: LeaseGap.KERNEL for id, _ in parsed}
+            self._apply({address.ip: address for _, address in parsed if address})
+        finally:
+            self.release(released)
 
-        self._failure = ""
         # Of two resources with one address on different interfaces, a discard removes only one.
         covered = set(self._covered.values())
         return {id: LeaseGap.AGENT for id, address in parsed if address not in covered}
 
-    def is_discarded(self, ip: bytes) -> bool:
-        """Return whether *ip* is silent until `release`. This does not block."""
-        return self._table is not None and self._table.is_discarded(ip)
-
-    def release(self, ip: bytes) -> None:
-        """End the discard of *ip*, once its resource has stopped or is about to start."""
-        if self._table is not None and self._table.is_discarded(ip):
-            address = self._table.read()[ip]
-            address.remove()
-            self._table.store(address._replace(is_discarded=False))
-
-    def announce(self) -> None:
-        """Announce the addresses that this node has, since neighbours have given up on them."""
-        for address in self._covered.values():
-            with suppress(OSError):  # the filter drops it, or the link is down
-                for assigned in address.list_assigned():
-                    announce(address.ip, Interface(assigned.index))
-
-    def discard(self) -> None:
-        """Silence all addresses until `release`, and remove them. Raise `OSError` if one speaks."""
+    def release(self, ips: Set[bytes]) -> None:
+        """End the discard of *ips*, whose resources have stopped or are about to start."""
         if self._table is None:
             return
 
-        addresses = self._table.read().values()
-        # This comes first, because a monitor restores an address that has gone missing.
-        for address in addresses:
-            self._table.store(address._replace(is_discarded=True))
+        discarded = [address for address in self._table.read().values() if address.is_discarded]
+        self.discarded = frozenset(address.ip for address in discarded)
 
-        for address in addresses:
+        for address in discarded:
+            # An agent that was running during the discard may have added it again. A probe would
+            # take it for a working one, and a release would let it answer.
             address.remove()
+            if address.ip in ips:
+                self._table.store(address._replace(is_discarded=False))
+        self.discarded -= ips
+
+    def announce(self, ips: Set[bytes]) -> None:
+        """Announce those of *ips* that this node has."""
+        for ip in ips & self._covered.keys():
+            with suppress(OSError):  # the filter drops it, or the link is down
+                for assigned in self._covered[ip].list_assigned():
+                    announce(ip, Interface(assigned.index))
+
+    def discard(self) -> None:
+        """Silence all addresses until `release`, and remove them."""
+        if self._table is not None:
+            self._table.discard()
+            self.discarded = frozenset(self._table.read())
 
     def _apply(self, wanted: dict[bytes, CoveredAddress]) -> None:
         if not wanted:
@@ -152,12 +147,6 @@ class AddressFilter:
             self._table = AddressTable(self._deadline.directory)
         self._update_table(self._table)
         self._attach_everywhere(self._table, assigned)
-
-        # An agent that was running during the discard may have added its address again. A probe
-        # would take it for a working one.
-        for address in self._table.read().values():
-            if address.is_discarded and address.select(assigned):
-                address.remove()
 
     def _update_table(self, table: AddressTable) -> None:
         stored = table.read()
@@ -221,6 +210,7 @@ class AddressFilter:
         self._table = None
         self._attached.clear()
         self._uplinks = None
+        self.discarded = frozenset()
 
 
 def _list_interfaces() -> set[int]:

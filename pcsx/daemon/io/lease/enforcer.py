@@ -27,10 +27,12 @@ from pcsx.daemon.effects import (
 from pcsx.daemon.events import CoverageChecked, ServicesDiscarded
 from pcsx.daemon.io import units
 from pcsx.daemon.io.children import boottime_ms
+from pcsx.daemon.io.lease.address_coverage import AddressCoverage
 from pcsx.daemon.io.lease.deadline import SharedDeadline
 from pcsx.daemon.io.lease.draining import list_cgroup_ids, wait_for_delivery
 from pcsx.daemon.io.lease.filters import FilterState
 from pcsx.daemon.io.lease.processes import ProcessCoverage, ServiceManager
+from pcsx.daemon.io.lease.reaper_timer import ReaperTimer
 from pcsx.daemon.io.lease.services import AgentService, CoveredService, UnitService
 from pcsx.daemon.io.lease.stacks import SliceService
 from pcsx.daemon.io.started import RUNNING_CODES
@@ -57,6 +59,10 @@ class OperationPipe(NamedTuple):
 class _CannotStart(Exception):
     """A start must not run. The argument is the reason."""
 
+    def to_exit(self) -> Exit:
+        reason = f"ocf-exit-reason:{self}\n"
+        return Exit(code=GENERIC, stderr=reason.encode(), began_ms=boottime_ms())
+
 
 class LeaseEnforcer:
     """Enforces *deadline*. Without one, it only passes operations on. *begin* creates a task."""
@@ -70,6 +76,7 @@ class LeaseEnforcer:
         feed: Callable[[CoverageChecked | ServicesDiscarded], None],
         warn: Callable[[str], None],
         manager: ServiceManager,
+        reaper: ReaperTimer,
         running: Collection[str] = (),
     ) -> None:
         """*running* are the instances that an earlier daemon has left running."""
@@ -79,7 +86,10 @@ class LeaseEnforcer:
 
         self._inherited = deadline.read() if deadline else None
         self._processes = ProcessCoverage(deadline, manager, warn, running) if deadline else None
-        self._addresses: tuple[LeasedResource, ...] = ()
+        self._address_coverage = AddressCoverage(deadline, warn, running) if deadline else None
+        self._reaper = reaper
+        self._pause_lock = asyncio.Lock()
+        """Keeps freezes, thaws and discards in their order."""
 
         self._requests = 0
         """How many `CoverResources` have not been answered."""
@@ -93,6 +103,11 @@ class LeaseEnforcer:
         """The same for those whose child is running."""
         self._uncovered: dict[int, ResourceAction] = {}
         """The other operations on resources."""
+
+    @property
+    def _addresses(self) -> AddressCoverage:
+        assert self._address_coverage is not None, "only with a deadline"
+        return self._address_coverage
 
     # --- effects ----------------------------------------------------------------------------------
 
@@ -110,9 +125,9 @@ class LeaseEnforcer:
                 self._set_resources(processes, resources)
                 self._begin_task(self._cover(processes))
             case FreezeServices():
-                self._begin_task(processes.freeze())
+                self._begin_task(self._freeze(processes))
             case ThawServices():
-                self._begin_task(processes.thaw())
+                self._begin_task(self._thaw(processes))
             case DiscardServices():
                 self._begin_task(self._discard(processes))
 
@@ -124,11 +139,14 @@ class LeaseEnforcer:
 
         # At once, because the next effect may be a start.
         self._requests += 1
-        self._addresses = select(LeaseScope.ADDRESS)
+        self._addresses.set_resources(select(LeaseScope.ADDRESS))
         processes.set_resources(select(LeaseScope.PROCESSES))
 
     async def _cover(self, processes: ProcessCoverage) -> None:
         async with self._cover_lock:
+            # First, because the reaper of the last daemon may be about to end the services.
+            await self._update_reaper(processes)
+            await self._addresses.check()
             processes.read_network_mounts()
             await processes.check_due()
 
@@ -138,13 +156,37 @@ class LeaseEnforcer:
             self._reported = None
             self._report_gaps(processes)
 
-        if not (self._is_watching or processes.is_idle):
+        if not (self._is_watching or self._is_idle(processes)):
             self._is_watching = True
             self._begin_task(self._watch_services(processes))
             self._begin_task(self._sustain_pause(processes))
+            self._begin_task(self._addresses.watch(partial(self._report_gaps, processes)))
+
+    async def _update_reaper(self, processes: ProcessCoverage) -> None:
+        if self._is_idle(processes):
+            await self._reaper.stop()
+        else:
+            await self._reaper.start(self._begin_task)
+
+    def _is_idle(self, processes: ProcessCoverage) -> bool:
+        return processes.is_idle and self._addresses.is_idle
+
+    async def _freeze(self, processes: ProcessCoverage) -> None:
+        async with self._pause_lock:
+            await processes.freeze()
+
+    async def _thaw(self, processes: ProcessCoverage) -> None:
+        async with self._pause_lock:
+            # A brain that wakes up must not go on with services that the reaper is ending.
+            if not await self._reaper.postpone():
+                return
+            await processes.thaw()
+        await self._addresses.announce()
 
     async def _discard(self, processes: ProcessCoverage) -> None:
-        await processes.discard()
+        async with self._pause_lock:
+            await processes.discard()
+            await self._addresses.discard()
         self._feed(ServicesDiscarded())
 
     def _report_gaps(self, processes: ProcessCoverage) -> None:
@@ -152,9 +194,7 @@ class LeaseEnforcer:
         if self._requests:
             return
 
-        gaps = processes.list_gaps()
-        gaps |= {resource.id: LeaseGap.KERNEL for resource in self._addresses}
-
+        gaps = processes.list_gaps() | self._addresses.list_gaps()
         checked = CoverageChecked(self._inherited, tuple(sorted(gaps.items())))
         if checked != self._reported:
             self._reported = checked
@@ -177,6 +217,7 @@ class LeaseEnforcer:
 
                 async with self._cover_lock:
                     await processes.check_due()
+                    await self._update_reaper(processes)
                 self._report_gaps(processes)
 
     async def _sustain_pause(self, processes: ProcessCoverage) -> None:
@@ -193,6 +234,11 @@ class LeaseEnforcer:
         processes = self._processes
         if action is None or processes is None:
             self._pipe.spawn(child, invocation)
+            return
+
+        if self._addresses.record_call(action, invocation):
+            self._killed[child] = asyncio.Event()
+            self._begin_task(self._call_address_agent(processes, child, invocation, action))
             return
 
         service = processes.services.get(action.resource)
@@ -221,7 +267,44 @@ class LeaseEnforcer:
 
         if (action := self._uncovered.pop(child, None)) and self._processes is not None:
             self._processes.record_result(action, _is_running_after(action, exit))
+            self._addresses.record_result(action, _is_running_after(action, exit))
         self._pipe.exited(child, exit)
+
+    async def _call_address_agent(
+        self, processes: ProcessCoverage, child: int, invocation: Invocation, action: ResourceAction
+    ) -> None:
+        """Run an operation on a virtual IP whose filter is not ready yet."""
+        try:
+            await self._prepare_address(processes, invocation, action)
+            exit = await self._run(child, invocation)
+        except _CannotStart as error:
+            exit = error.to_exit()
+        finally:
+            del self._killed[child]
+
+        self._addresses.record_result(action, _is_running_after(action, exit))
+        self._pipe.exited(child, exit)
+
+    async def _prepare_address(
+        self, processes: ProcessCoverage, invocation: Invocation, action: ResourceAction
+    ) -> None:
+        discards = processes.discards
+        had_gap = self._reported is None or action.resource in dict(self._reported.gaps)
+
+        try:
+            await self._addresses.prepare(action, invocation)
+        except OSError as error:
+            raise _CannotStart(f"the lease's filter silences it ({error.strerror})") from None
+        self._report_gaps(processes)
+
+        if action.task != "start":
+            return
+        if not had_gap and action.resource in self._addresses.list_gaps():
+            await asyncio.sleep(NEW_GAP_S)
+
+        # A start that was ordered under an earlier lease could be a second copy.
+        if discards != processes.discards:
+            raise _CannotStart("the services of an earlier lease are still being stopped")
 
     async def _perform_operation(
         self,
@@ -239,8 +322,7 @@ class LeaseEnforcer:
                 prepared = await self._prepare(processes, service, child, invocation, action)
                 exit = await self._run(child, prepared)
         except _CannotStart as error:
-            reason = f"ocf-exit-reason:{error}\n"
-            exit = Exit(code=GENERIC, stderr=reason.encode(), began_ms=boottime_ms())
+            exit = error.to_exit()
         finally:
             service.operations -= 1
             del self._killed[child]

@@ -21,7 +21,7 @@ from pcsx.daemon.io.lease.deadline import SharedDeadline
 from pcsx.system import bpf
 from pcsx.system.address_announcements import announce
 from pcsx.system.egress_hooks import ClsactHook, EgressHook, TcxHook, choose_egress_hook
-from pcsx.system.interfaces import Interface, add_address, parse_ip
+from pcsx.system.interfaces import Interface, add_address, parse_ip, reset_connections
 from tests.daemon.io.lease.network_support import (
     IPV4,
     IPV6,
@@ -51,11 +51,10 @@ class Node:
         self.deadline = SharedDeadline(pins)
         self.hook = hook
         self.observer = observer
-        self.warnings: list[str] = []
         self.restart_daemon()
 
     def restart_daemon(self) -> None:
-        self.filter = AddressFilter(self.deadline, self.warnings.append, self.hook)
+        self.filter = AddressFilter(self.deadline, self.hook)
 
     def cover(self, family: Family) -> dict[str, LeaseGap]:
         return self.filter.cover([resource(ip=family.vip)])
@@ -274,7 +273,7 @@ def test_announcement_corrects_the_neighbours(node: Node, family: Family) -> Non
     node.add(family)
     node.observer.sh(f"ip neighbour add {family.vip} lladdr 2:0:0:0:0:99 nud stale dev eth0")
 
-    node.filter.announce()
+    node.filter.announce({parse_ip(family.vip)})
 
     mac = Interface(socket.if_nametoindex("eth0")).mac.hex(":")
     until(
@@ -410,14 +409,13 @@ def test_filter_of_another_program_keeps_working_and_stays(node: Node) -> None:
         "tc qdisc add dev eth0 clsact; tc filter add dev eth0 egress prio 1 u32 match u8 0 0",
     ],
 )
-def test_interface_without_a_place_for_the_filter_is_a_gap(node: Node, obstacle: str) -> None:
+def test_interface_without_a_place_for_the_filter_is_an_error(node: Node, obstacle: str) -> None:
     show = "tc qdisc show dev eth0; tc filter show dev eth0 ingress; tc filter show dev eth0 egress"
     sh(obstacle)
     before = sh(show)
 
-    assert node.cover(IPV4) == {"vip": LeaseGap.KERNEL}
-    assert node.cover(IPV4) == {"vip": LeaseGap.KERNEL}
-    assert ["eth0" in warning for warning in node.warnings] == [True]
+    with pytest.raises(OSError, match="eth0: "):
+        node.cover(IPV4)
     assert sh(show) == before
 
     sh("tc qdisc del dev eth0 parent ffff:fff1")
@@ -467,7 +465,7 @@ def test_discarded_address_stays_silent_under_a_later_lease(node: Node, family: 
     assert family.vip not in sh("ip address")
 
     node.add(family)
-    node.filter.release(parse_ip(family.vip))
+    node.filter.release({parse_ip(family.vip)})
     assert family.vip not in sh("ip address")
     node.add(family)
     assert node.is_heard(family)
@@ -485,6 +483,13 @@ def test_discard_aborts_connections_with_unsent_data(node: Node, family: Family)
         with server.accept()[0] as connection:
             node.deadline.store(ENDED)
             connection.send(b"stale")
+
+    # This fails only if the kernel cannot abort a socket.
+    with socket.create_server(("127.0.0.1", 81)), socket.create_connection(("127.0.0.1", 81)):
+        try:
+            reset_connections(parse_ip("127.0.0.1"))
+        except OSError:
+            pytest.skip("needs CONFIG_INET_DIAG_DESTROY")
 
     assert family.vip in sh("ss -tn")
     node.filter.discard()
