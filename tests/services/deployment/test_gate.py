@@ -1,6 +1,7 @@
 """The real kernel holds back the clients on the application's own node, in a namespace."""
 
 import json
+import shutil
 import subprocess
 import sys
 
@@ -30,6 +31,7 @@ report()
 """
 
 
+@pytest.mark.skipif(not shutil.which("ip"), reason="needs iproute2")
 @pytest.mark.parametrize(("user", "passes"), [(33, False), (0, True), (1000, True)])
 def test_proxy_waits_but_the_health_checks_pass(user, passes):
     unshare = ("unshare", "--net", f"--map-user={user}", "--keep-caps")

@@ -7,6 +7,8 @@ import sys
 
 import pytest
 
+pytestmark = pytest.mark.skipif(not shutil.which("ip"), reason="needs iproute2")
+
 ADDRESSES = [("192.0.2.1", "192.0.2.2"), ("2001:db8::1", "2001:db8::2")]
 PRELUDE = """
 import json, socket, subprocess, sys
