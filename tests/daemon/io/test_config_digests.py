@@ -41,11 +41,21 @@ class Node(WebServer):
 
 
 @pytest.fixture
-def node(tmp_path) -> Node:
+def node(tmp_path, monkeypatch) -> Node:
+    """A node whose files cannot follow their service, as if they were from packages."""
+    monkeypatch.setattr(config_sources, "can_be_copied", lambda _path: False)
     node = Node(tmp_path)
     node.agent("exit 0")
     node.program("etc/main.conf", "port=1\n")
     return node
+
+
+def test_file_that_follows_its_service_is_left_to_the_file_service(tmp_path):
+    node = Node(tmp_path)
+    node.agent("exit 0")
+    node.program("etc/main.conf", "port=1\n")
+
+    assert node.warnings_after({"etc/main.conf": "port=2\n"}, **node.directory()) == []
 
 
 def test_changed_environment_file_is_named_with_its_nodes_and_the_remedy(node):

@@ -1,5 +1,6 @@
 """The API client keeps the token safe, and tells a refusal from a missing answer."""
 
+import shutil
 import socket
 import threading
 from contextlib import closing
@@ -44,6 +45,7 @@ def test_token_in_an_error_of_the_api_is_hidden(cloud):
     assert api.describe({"code": "x", "message": f"bad\n{TOKEN}"}) == "bad ******** (x)"
 
 
+@pytest.mark.skipif(not shutil.which("openssl"), reason="needs openssl")
 def test_token_is_sent_only_to_a_trusted_certificate(cloud, tmp_path, monkeypatch):
     monkeypatch.setenv("no_proxy", "127.0.0.1")
     certificate = create_certificate(tmp_path, "127.0.0.1")

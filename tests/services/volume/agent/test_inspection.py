@@ -55,7 +55,8 @@ def test_only_files_from_the_installation_are_untouched(
     assert measure(tmp_path, tmp_path if has_package else "")["is_untouched"] is is_untouched
 
 
-def test_directory_that_is_newer_than_its_package_is_not_from_it(tmp_path):
+def test_directory_that_is_newer_than_its_package_is_not_from_it(tmp_path, monkeypatch):
+    monkeypatch.setattr(inspection, "_UNPACKING_S", 0)  # the system may have just been installed
     (tmp_path / "db").write_text("copied from the old server")
     assert not measure(tmp_path, "/bin/sh")["is_untouched"]
 
