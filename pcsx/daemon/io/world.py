@@ -921,6 +921,7 @@ class World:
         self.feed(events.Resolved(order.ticket, pairs, interfaces, sources))
 
     async def _close(self) -> None:
+        await self._lease.close()
         self._units.close()
         self._file_service.stop()
         await self._discovery.close()

@@ -8,6 +8,7 @@ import asyncio
 import signal
 import time
 from collections.abc import Callable, Collection
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from typing import Final, NamedTuple
@@ -44,6 +45,8 @@ NEW_GAP_S: Final = 1.0
 """How long a start waits after it has found a gap, so that the log has the gap first."""
 DISCARDED_S: Final = 5.0
 """How long a start waits for the processes that a discard has killed."""
+CLOSE_S: Final = 2.0
+"""How long the daemon's exit waits for the removal of filters."""
 _DISCARDED_POLL_S: Final = 0.05
 
 type LeaseEffect = CoverResources | FreezeServices | ThawServices | DiscardServices
@@ -199,6 +202,16 @@ class LeaseEnforcer:
         if checked != self._reported:
             self._reported = checked
             self._feed(checked)
+
+    async def close(self) -> None:
+        """Finish the last `CoverResources`, so that a node that leaves keeps no filter."""
+        if self._processes is None:
+            return
+
+        with suppress(TimeoutError):
+            async with asyncio.timeout(CLOSE_S), self._cover_lock:
+                if self._is_idle(self._processes):
+                    await self._reaper.stop()
 
     def on_job_ended(self, unit: str) -> None:
         """Take note that systemd has started or stopped *unit*, for whomever."""

@@ -340,7 +340,7 @@ def test_interface_that_the_daemon_has_not_seen_is_silenced_below(
 
     if type_ in ("bond", "bridge"):
         require_link_type(f"ip link add upper type {type_}")
-        sh("ip link set eth0 down; ip link set eth0 master upper up")
+        sh("ip link set eth0 down; ip link set eth0 master upper; ip link set eth0 up")
     else:
         require_link_type(f"ip link add upper link eth0 type {type_}")
     sh("ip address flush dev eth0; ip link set upper up")
