@@ -9,7 +9,7 @@ import pytest
 from pcsx.agents import command_unit as config
 from pcsx.cib.edit.properties import set_properties
 from pcsx.errors import Failed
-from pcsx.protocol import QuorumInfo
+from pcsx.protocol import GetStatus, QuorumInfo
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.services.volume import settings
 from pcsx.services.volume.configured import find_volumes
@@ -121,11 +121,17 @@ class Pair(TwoNodes):
     """Two nodes, by default with a witness."""
 
     has_witness = True
+    leaseholders: tuple[str, ...] = ()
 
     def call(self, request, timeout_s=None):
         if isinstance(request, QuorumInfo) and not self.has_witness:
             return {"witness": None}
-        return super().call(request, timeout_s)
+
+        reply = super().call(request, timeout_s)
+        if isinstance(request, GetStatus):
+            for node in reply["nodes"]:
+                node["lease"] = "held" if node["name"] in self.leaseholders else ""
+        return reply
 
 
 class Site(LiveShell):

@@ -109,6 +109,21 @@ def test_volume_needs_fencing_that_works(site):
     assert "neither a witness nor a fence device" in site.refused(RECIPE)
 
 
+def test_leases_of_all_nodes_are_fencing_for_a_volume(site):
+    site.cluster.leaseholders = ("n1",)
+    site.must("stonith delete power --force")
+    assert "nothing can fence n2" in site.refused(RECIPE)
+
+    site.cluster.leaseholders = ("n1", "n2")
+    site.must("property set stonith-enabled=false")
+    assert "stonith-enabled=true" in site.refused(RECIPE)
+
+    site.must("property set stonith-enabled=true lease-fencing=false --force")
+    assert "nothing can fence n1 and n2" in site.refused(RECIPE)
+
+    site.must("property set lease-fencing=true --force", RECIPE)
+
+
 def test_standby_expects_no_files_in_the_volumes_directories(mirrored):
     checks = {
         check.resource: check for check in start_checks(mirrored.cib, datetime.now(UTC), "n1")
