@@ -327,6 +327,20 @@ def is_peer_unproven(view: NodeView) -> bool:
     return peer is not None and not peer.is_proven
 
 
+def may_peer_be_primary(view: NodeView) -> bool:
+    """Return whether the other copy is stale, and its node has not shown that it knows.
+
+    A lease resets no machine, so a former primary keeps its role until its daemon has returned.
+    """
+    record = view.known_record
+    peer = record.peer_of(view.node) if record else ""
+    if record is None or not peer or peer in record.current:
+        return False
+
+    report = view.reports.get(peer)
+    return report is None or report.is_current
+
+
 def _may_accept_loss(view: NodeView) -> bool:
     is_requested = view.request == loss_request(view.record)
     is_whole = view.mirror.disk in (DiskState.UP_TO_DATE, DiskState.CONSISTENT, DiskState.OUTDATED)

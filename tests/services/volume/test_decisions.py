@@ -34,6 +34,22 @@ from tests.services.volume.views_support import (
 )
 
 
+@pytest.mark.parametrize(
+    ("record", "reports", "expected"),
+    [
+        (ALONE, {}, True),
+        (ALONE, {"n2": NodeReport(token="bb", is_current=True)}, True),
+        (ALONE, {"n2": NodeReport(token="bb")}, False),
+        (MIRRORED, {}, False),
+    ],
+    ids=["offline", "old report", "knows", "current"],
+)
+def test_stale_peer_may_be_primary_until_it_reports_that_it_is_stale(record, reports, expected):
+    view = view_of("n1", record, LONE_PRIMARY, reports=reports)
+
+    assert decisions.may_peer_be_primary(view) is expected
+
+
 def test_either_current_copy_can_be_promoted_and_the_last_primary_is_preferred():
     scores = {node: decisions.promotion_score(view_of(node, MIRRORED)) for node in NODES}
 

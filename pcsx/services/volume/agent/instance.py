@@ -190,7 +190,9 @@ class VolumeInstance:
         if connection is None:
             return
         if is_standalone:
-            self.mirror.connect(connection, options)
+            # DRBD would refuse a second primary, but only in the middle of its handshake.
+            if not decisions.may_peer_be_primary(view):
+                self.mirror.connect(connection, options)
         elif view.mirror.is_in_sync or not view.mirror.is_connected:  # a resync forbids changes
             self.mirror.adjust(options)
 

@@ -79,9 +79,9 @@ def _promote_mirror(instance: VolumeInstance, view: NodeView) -> None:
         instance.mirror.promote()
         return
 
-    # DRBD notices a dead peer later than the cluster, and a handshake with a running one would make
-    # the promotion fail. The next monitor connects again.
-    if view.mirror.is_connected or is_peer_running:
+    # A lost peer may still be the primary, and be connected or return at any moment. This suspends
+    # its writes. A handshake with any peer would also make the promotion fail.
+    if not view.mirror.is_standalone:
         instance.mirror.disconnect()
         view = instance.look()
 
