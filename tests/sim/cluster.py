@@ -876,9 +876,9 @@ class Cluster(Provisioning):
         host = self.machines[id].host
         return (host,) if host else tuple(address.host for address in self._sources[id])
 
-    def deliver(self, machine: Machine, event: events.Event) -> None:
-        """Deliver *event* to a running daemon now, or once it resumes."""
-        self._schedule_event(machine, 0, self._step_node, event)
+    def deliver(self, machine: Machine, event: events.Event, *, after_ms: int = 0) -> None:
+        """Deliver *event* to a running daemon in *after_ms*, or once it resumes."""
+        self._schedule_event(machine, after_ms, self._step_node, event)
 
     def _schedule_tick(self, machine: Machine, who: str) -> None:
         """Schedule the next tick of the heart or the node, unless an earlier one is scheduled."""

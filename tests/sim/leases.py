@@ -37,6 +37,8 @@ class Leases(AgentModel):
         """The resources that each machine cannot silence."""
         self.unfiltered = {"front", "proxy", "vm"}
         """A duplicable service gets no filter, and a guest's packets would pass it."""
+        self.check_ms = 0
+        """How long systemd takes to confirm the filters."""
         self.pauses: list[str] = []
         """The machine of each freeze so far."""
 
@@ -69,7 +71,8 @@ class Leases(AgentModel):
         match effect:
             case out.CoverResources() if self.is_available and machine.id not in self.without_means:
                 gaps = self.gaps.get(machine.id, ())
-                cluster.deliver(machine, events.CoverageChecked(kernel.deadline, gaps))
+                checked = events.CoverageChecked(kernel.deadline, gaps)
+                cluster.deliver(machine, checked, after_ms=self.check_ms)
             case out.CoverResources():
                 cluster.deliver(machine, events.CoverageChecked(None))
             case out.FreezeServices():

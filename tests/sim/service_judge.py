@@ -31,6 +31,8 @@ class ServiceJudge:
         """Each operation that a DC has ordered on a cluster node, with the machine's name."""
         self.more_shortfalls: list[Callable[[], str]] = []
         """What else must have recovered. Each returns what has not, or ""."""
+        self.is_former_primary: Callable[[Machine, str], bool] = lambda machine, resource: False
+        """Returns whether a promoted resource no longer counts, because other rules judge it."""
 
     def check_call(self, call: AgentCall) -> None:
         """Judge *call* as it begins. A service may touch its data before its start has ended."""
@@ -92,7 +94,10 @@ class ServiceJudge:
         return next(filter(None, (find() for find in self.more_shortfalls)), "")
 
     def _primaries(self, resource: str) -> set[str]:
-        return {machine.name for machine in self._cluster.promoted(resource)}
+        machines = self._cluster.promoted(resource)
+        return {
+            machine.name for machine in machines if not self.is_former_primary(machine, resource)
+        }
 
     def _require_one(self, invariant: str, what: str, places: set[str]) -> None:
         if len(places) > 1:

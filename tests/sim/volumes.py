@@ -96,8 +96,10 @@ class Volumes(AgentModel):
         self._handler_kills: dict[int, int] = defaultdict(int)
 
         cluster.agent_models.insert(0, self)
+        cluster.keeps_start_records = True
         cluster.judge.exclusive.add(SERVICE)
         cluster.judge.services.promotable.add(AGENT)
+        cluster.judge.services.is_former_primary = self._is_former_primary
         cluster.judge.services.more_shortfalls.append(self.shortfall)
         cluster.at(TICK_MS, self._tick)
 
@@ -191,6 +193,16 @@ class Volumes(AgentModel):
         device = self.drbd.devices.get(machine.id)
         return device is not None and device.is_suspended
 
+    def _is_former_primary(self, machine: Machine, resource: str) -> bool:
+        """Return whether a lease has left *resource* promoted on *machine*, without clients."""
+        leases = self.cluster.leases
+        if resource != AGENT or not leases.is_available:
+            return False
+
+        device = self.drbd.devices.get(machine.id)
+        can_write = device is not None and device.is_primary and not device.is_suspended
+        return leases.is_silenced(machine, SERVICE) or not can_write
+
     def _tick(self) -> None:
         cluster = self.cluster
         self.drbd.tick()
@@ -199,7 +211,8 @@ class Volumes(AgentModel):
 
         for machine in cluster.machines.values():
             is_running = SERVICE in machine.services and machine.paused_until_ms <= cluster.now_ms
-            if is_running and self.files[machine.id].mounts:
+            is_heard = not cluster.leases.is_silenced(machine, SERVICE)
+            if is_running and is_heard and self.files[machine.id].mounts:
                 self._write(machine)
             if cluster.now_ms % 1000 < TICK_MS and machine.paused_until_ms <= cluster.now_ms:
                 self._flush(machine)

@@ -28,6 +28,7 @@ from pcsx.agents.invoke import (
     Host,
     fence_invocation,
     invocation_of,
+    is_killable,
     recorded_operation,
     unit_of_resource,
 )
@@ -87,6 +88,7 @@ from pcsx.daemon.executor.port import (
     ResourceForgotten,
     Resume,
     StopAll,
+    StopDiscarded,
 )
 from pcsx.daemon.executor.rejected_starts import RejectedStarts
 from pcsx.daemon.executor.stopping import Stopping
@@ -376,6 +378,8 @@ class Executor:
                 effects = self._stop_all(event, now)
             case EndRole():
                 effects = self._end_role(event, now)
+            case StopDiscarded():
+                effects = self._stop_discarded(event, now)
             case AbortStart(id):
                 effects = self._abort_start(id)
             case Resume():
@@ -590,6 +594,8 @@ class Executor:
         order = operation.order
         if self._hold is Hold.NONE or self._is_duplicable(order.resource):
             return False
+        if self._hold is Hold.ORDERS:
+            return order.transition >= 0
         return self._hold is Hold.ALL or order.task in STARTS
 
     def _mark_idle(self, name: str, resource: _Resource) -> None:
@@ -601,12 +607,15 @@ class Executor:
         """Begin as many operations as the limit allows, ordered ones before recurring ones."""
         effects: list[ExecutorEffect] = []
         while (name := self._next_to_start(now)) is not None:
-            resource = self._resources[name]
-            operation = resource.queue.popleft()
-            resource.running = operation
-            self._update_ready_queues(name, resource)
-            effects += self._start_operation(resource, operation, now)
+            effects += self._start_next_of(name, now)
         return effects
+
+    def _start_next_of(self, name: str, now: Now) -> list[ExecutorEffect]:
+        resource = self._resources[name]
+        operation = resource.queue.popleft()
+        resource.running = operation
+        self._update_ready_queues(name, resource)
+        return self._start_operation(resource, operation, now)
 
     def _next_to_start(self, now: Now) -> str | None:
         """Return the resource whose waiting operation can begin now (see `throttle.py`).
@@ -1270,24 +1279,56 @@ class Executor:
 
     def _end_role(self, event: EndRole, now: Now) -> list[ExecutorEffect]:
         name = event.resource
-        task = event.task
-        started = self._started[event.resource]
-        order = self._active.get(name) or own_probe(name, started.agent, started.params)
-        meta = {**dict(order.meta), "timeout": str(event.timeout_ms)}
-        order = replace(order, params=started.params, meta=tuple(meta.items()))
+        order = self._recall_order(name, event.timeout_ms)
         effects = self._end_recurring(self._resources.setdefault(name, _Resource()))
-        self._queue_own(order, task, event.timeout_ms, now)
+        self._queue_own(order, event.task, event.timeout_ms, now)
         return effects
+
+    def _recall_order(self, name: str, timeout_ms: int) -> ActionOrder:
+        """Return an order for *name* as it was started, also if an earlier daemon did that."""
+        started = self._started[name]
+        order = self._active.get(name) or own_probe(name, started.agent, started.params)
+        meta = {**dict(order.meta), "timeout": str(timeout_ms)}
+        return replace(order, params=started.params, meta=tuple(meta.items()))
+
+    def _stop_discarded(self, event: StopDiscarded, now: Now) -> list[ExecutorEffect]:
+        effects: list[ExecutorEffect] = []
+        stopping = self._stopping
+        for name in event.resources:
+            order = self._recall_order(name, event.timeout_ms)
+            can_kill = is_killable(order.agent)
+
+            if stopping is not None:
+                # `StopAll` stops it anyway, but not always by force.
+                if can_kill and name not in stopping.killed and name not in stopping.event.spared:
+                    effects += self._kill(order, now)
+                continue
+
+            # A probe would report it as a second copy, and the DC would restart its successor.
+            why = "the services of an earlier lease are being stopped"
+            effects += self._refuse_waiting(name, why)
+            if can_kill:
+                effects += self._replace_with_kill(order, why, event.timeout_ms, now)
+                effects += self._start_next_of(name, now)  # the other kills may depend on this one
+            else:
+                self._queue_own(order, "stop", event.timeout_ms, now)
+        return effects
+
+    def _refuse_waiting(self, name: str, why: str) -> list[ExecutorEffect]:
+        """Refuse the queued orders of *name*, and end its recurring operations."""
+        resource = self._resources.setdefault(name, _Resource())
+        waiting = [op.order for op in resource.queue if op.recurring is None]
+        resource.queue.clear()
+        self._update_ready_queues(name, resource)
+
+        refusals = [self._remember_answer(order, OrderRefused(order, why)) for order in waiting]
+        return refusals + self._end_recurring(resource)
 
     def _abandon(self, why: str) -> list[ExecutorEffect]:
         """Refuse all waiting orders, and kill what is running unless it ends a resource."""
         effects: list[ExecutorEffect] = []
         for name, resource in self._resources.items():
-            waiting = [op.order for op in resource.queue if op.recurring is None]
-            resource.queue.clear()
-            self._update_ready_queues(name, resource)
-            effects += [self._remember_answer(order, OrderRefused(order, why)) for order in waiting]
-            effects += self._end_recurring(resource)
+            effects += self._refuse_waiting(name, why)
             running = resource.running
             spared_tasks = ("stop", "demote", "delete")
             if running and running.recurring is None and running.order.task not in spared_tasks:
@@ -1423,12 +1464,19 @@ class Executor:
         return self._stopping.kill_time_ms(order) is not None
 
     def _kill(self, last: ActionOrder, now: Now) -> list[ExecutorEffect]:
-        """Replace all operations of the resource of the *last* order with a stop that kills."""
+        """Kill the resource of the *last* order, as a part of `StopAll`."""
         stopping = self._stopping
         assert stopping is not None
         name = last.resource
         stopping.tried.add(name)
         stopping.killed.add(name)
+        return self._replace_with_kill(last, stopping.event.why, stopping.timeout_ms(name), now)
+
+    def _replace_with_kill(
+        self, last: ActionOrder, why: str, timeout_ms: int, now: Now
+    ) -> list[ExecutorEffect]:
+        """Replace all operations of the resource of the *last* order with a stop that kills."""
+        name = last.resource
         self._active.setdefault(name, last)
 
         resource = self._resources.setdefault(name, _Resource())
@@ -1441,13 +1489,13 @@ class Executor:
             self._overtaken.add(running.child)
             effects.append(Kill(running.child))
             if running.recurring is None and running.order.transition >= 0:
-                refusal = OrderRefused(running.order, stopping.event.why)
+                refusal = OrderRefused(running.order, why)
                 effects.append(self._remember_answer(running.order, refusal))
             effects += [self._remember_answer(o, Cancelled(o)) for o in resource.cancels]
             resource.cancels = []
             self._mark_idle(name, resource)
 
-        self._queue_own(last, "stop", stopping.timeout_ms(name), now, is_kill=True)
+        self._queue_own(last, "stop", timeout_ms, now, is_kill=True)
         return effects
 
     def _queue_own(

@@ -66,6 +66,17 @@ class EndRole:
 
 
 @dataclass(frozen=True, slots=True)
+class StopDiscarded:
+    """Stop *resources* without a DC, because the lease has discarded their processes.
+
+    Each has a start record. Those that can be killed are, at once and whatever the hold.
+    """
+
+    resources: tuple[str, ...]
+    timeout_ms: int = 60_000
+
+
+@dataclass(frozen=True, slots=True)
 class AbortStart:
     """Kill the start *order* if it is running. It has then failed, as after its timeout."""
 
@@ -82,6 +93,8 @@ class Hold(Enum):
 
     NONE = auto()
     STARTS = auto()
+    ORDERS = auto()
+    """All that a DC has ordered."""
     ALL = auto()
     """The services are frozen, so a failure of an operation that is running proves nothing."""
 
@@ -98,6 +111,7 @@ ExecutorEvent = (
     | DropPendingOrders
     | StopAll
     | EndRole
+    | StopDiscarded
     | AbortStart
     | Resume
     | HoldOperations

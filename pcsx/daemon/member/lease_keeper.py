@@ -8,6 +8,7 @@ from collections.abc import Callable, Mapping
 from enum import Enum, auto
 from typing import Final
 
+from pcsx.catalog.tables import VOLUME_AGENTS
 from pcsx.cib.edit.read import every_parameter
 from pcsx.cib.properties.cluster_options import QuorumPolicy
 from pcsx.cib.resources.lease_coverage import needs_filter, read_lease_coverage
@@ -24,7 +25,7 @@ from pcsx.daemon.effects import (
 )
 from pcsx.daemon.events import CoverageChecked, ServicesDiscarded
 from pcsx.daemon.executor.local_node import LocalNode
-from pcsx.daemon.executor.port import Hold, HoldOperations
+from pcsx.daemon.executor.port import Hold, HoldOperations, StopDiscarded
 from pcsx.daemon.fencing.node_lease import LeaseTerms, NodeLease
 from pcsx.daemon.ports.member import MemberPort
 from pcsx.daemon.ports.own_report import OwnReport
@@ -152,9 +153,9 @@ class LeaseKeeper(MemberPart):
         """Return when `tick` is due."""
         return self._due_ms
 
-    def begin(self) -> list[Effect]:
+    def begin(self, now: Now) -> list[Effect]:
         """Have the filters put on the resources, which also shows whether this machine can."""
-        return self._cover_resources()
+        return self._cover_resources() + self._hold_operations(now)
 
     def tick(self, now: Now) -> list[Effect]:
         """Do what the lease's present state calls for."""
@@ -296,9 +297,12 @@ class LeaseKeeper(MemberPart):
 
     # --- the filters ------------------------------------------------------------------------------
 
+    @property
+    def _may_have_filters(self) -> bool:
+        return self._coverage is None or self._coverage.deadline is not None
+
     def _cover_resources(self) -> list[Effect]:
-        is_impossible = self._coverage is not None and self._coverage.deadline is None
-        if is_impossible or self._is_over:
+        if not self._may_have_filters or self._is_over:
             return []
 
         covered = CoverResources(self._list_covered())
@@ -340,6 +344,8 @@ class LeaseKeeper(MemberPart):
             until_ms, owner = checked.deadline
             inherit = InheritLease(self._cluster_state.me, self._boot, until_ms, owner)
             return [SendFrame(inherit)]
+        if checked.deadline is None:
+            return self._hold_operations(now)
         return self._update_soon(None, now)
 
     def _on_report(self, report: LeaseReport, now: Now) -> list[Effect]:
@@ -402,6 +408,11 @@ class LeaseKeeper(MemberPart):
             return []
         if boots.is_over(proposal.node, self.lease.report.owner) and not self._has_discarded:
             return self._discard()
+
+        # If this daemon died now, the next one would not know that these have a successor.
+        executor = self._local.executor
+        if self._is_discarded and any(map(executor.is_stopping, self._list_discardable())):
+            return []
 
         return _to_heart(self.lease.confirm())
 
@@ -481,7 +492,21 @@ class LeaseKeeper(MemberPart):
 
     def _on_discarded(self, _event: ServicesDiscarded, now: Now) -> list[Effect]:
         self._services = _Services.DISCARDED
-        return self._hold_operations(now) + self._update_soon(None, now)
+
+        # A volume is still promoted and mounted, and its users cannot exit while it is suspended.
+        effects = self._member_port.run(StopDiscarded(self._list_discardable()), now)
+        return effects + self._hold_operations(now) + self._update_soon(None, now)
+
+    def _list_discardable(self) -> tuple[str, ...]:
+        """Return the instances that may be running, and that must not outlast a discard."""
+        gaps = dict(self._gaps)
+        instances = []
+        for instance, start in self._local.executor.start_records.items():
+            id = instance.partition(":")[0]
+            is_covered = needs_filter(start.agent) or start.agent in VOLUME_AGENTS
+            if is_covered and id not in gaps and not self._cluster_state.is_duplicable(id):
+                instances.append(instance)
+        return tuple(instances)
 
     def _hold_operations(self, now: Now) -> list[Effect]:
         hold = self._choose_hold()
@@ -495,6 +520,10 @@ class LeaseKeeper(MemberPart):
         # An agent would hang on a frozen service, and its failure would cause a restart.
         if self._services in (_Services.FROZEN, _Services.DISCARDING):
             return Hold.ALL
+
+        # What an earlier boot has left may have a successor. A probe would report a second copy.
+        if self.lease.report is None and self._may_have_filters and self._list_discardable():
+            return Hold.ORDERS
         if not self.lease.is_limited:
             return Hold.NONE
 

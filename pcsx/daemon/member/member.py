@@ -159,7 +159,7 @@ class Member(MemberComponents):
         effects += self.keys.configured(now)
         effects += [*self.timed_undo.sync_deadlines(now), *self._want_metadata(now)]
         effects += self._abandoned_restarts.schedule_check(now)
-        effects += self.lease_keeper.begin()
+        effects += self.lease_keeper.begin(now)
         return effects + self.step_ring(Tick(), now)
 
     @property

@@ -1,12 +1,21 @@
 """Stopping all resources against a deadline: addresses first, then in order, then by force."""
 
 from pcsx.daemon.effects import Spawn
-from pcsx.daemon.executor.port import AllStopped, OrderRefused, Resume, StopAll
+from pcsx.daemon.executor.port import (
+    AllStopped,
+    Hold,
+    HoldOperations,
+    OrderRefused,
+    Resume,
+    StopAll,
+    StopDiscarded,
+)
 from tests.daemon.executor.executor_support import AGENT, Rig
 
 VIP = ("ocf", "heartbeat", "IPaddr2")
 UNIT = ("systemd", "", "nginx")
 CONTAINER = ("ocf", "heartbeat", "podman")
+VOLUME = ("ocf", "pcsx", "volume")
 KILL_AT_MS = 3000
 
 
@@ -61,7 +70,7 @@ def test_slow_stop_is_replaced_by_a_kill_without_waiting_for_it():
 
 
 def test_volume_is_killed_before_the_other_services():
-    rig = rig_with(data=("ocf", "pcsx", "volume"), web=UNIT)
+    rig = rig_with(data=VOLUME, web=UNIT)
     stop_all(rig, ("web", "data"))
     assert calls(rig) == ["web"]
     assert rig.executor.deadline_ms < KILL_AT_MS - 1000
@@ -134,3 +143,32 @@ def test_deadline_hurries_stops_that_began_without_one():
     rig.step(StopAll("this node was fenced", kill_at_ms=rig.ms))
 
     assert sorted(calls(rig)) == ["cache!", "web!"]
+
+
+def test_discarded_resources_are_killed_at_once_and_not_probed():
+    rig = rig_with(parallel=1, web=UNIT, data=VOLUME)
+    rig.step(HoldOperations(Hold.ALL))
+    probe = rig.obey("monitor", "data", agent=VOLUME)
+
+    rig.step(StopDiscarded(("web", "data")))
+
+    assert calls(rig) == ["web!", "data!"]
+    assert [effect.order for effect in rig.effects if isinstance(effect, OrderRefused)] == [probe]
+
+
+def test_discarded_resource_that_cannot_be_killed_is_stopped():
+    rig = rig_with(vip=VIP, other=AGENT)
+
+    rig.step(StopDiscarded(("vip",)))
+
+    assert calls(rig) == ["vip"]
+
+
+def test_discarded_volume_is_killed_once_during_ordinary_stops():
+    rig = rig_with(data=VOLUME, web=UNIT)
+    rig.step(StopAll("quorum is lost", before=(("web", "data"),)))
+
+    rig.step(StopDiscarded(("data",)))
+    assert calls(rig) == ["data!"]
+
+    assert rig.step(StopDiscarded(("data",))) == []
