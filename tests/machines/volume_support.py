@@ -264,9 +264,14 @@ class VolumeCluster(Cluster):
         self.has_witness = has_witness
 
     def create(
-        self, profile: str = "vm", *, uses_ipv6: bool = False, binary: Path | None = None
+        self,
+        profile: str = "vm",
+        *,
+        uses_ipv6: bool = False,
+        uses_bmcs: bool = True,
+        binary: Path | None = None,
     ) -> None:
-        """Create the cluster from this checkout's code or from *binary*, and fence with BMCs."""
+        """Create the cluster from this checkout's code or from *binary*."""
         machines = self.machines
         if binary is None:
             self.all_machines.update_code()
@@ -289,13 +294,16 @@ class VolumeCluster(Cluster):
         self.run(PATIENT)
         if self.has_witness:
             self._add_witness()
+        if uses_bmcs:
+            self._add_fence_devices()
+        self.all_machines.everywhere("sync")
 
-        for node in machines.nodes:
+    def _add_fence_devices(self) -> None:
+        for node in self.machines.nodes:
             self.run(
-                f"pcsx stonith create power-{node} fence_pcsx_ipmi ip={machines.bmc(node)} "
+                f"pcsx stonith create power-{node} fence_pcsx_ipmi ip={self.machines.bmc(node)} "
                 f"username=admin password=secret pcmk_host_list={node}"
             )
-        self.all_machines.everywhere("sync")
 
     def upgrade(self) -> None:
         """Go from the last release to this checkout's code."""
@@ -304,8 +312,10 @@ class VolumeCluster(Cluster):
         until(lambda: level in self.run("pcsx ring status"), PATIENCE_S, "the new level", 2)
 
     def fence_with_watchdogs(self) -> None:
-        """Replace the BMCs with the software watchdog of each machine's own kernel."""
+        """Replace the BMCs and the leases with the software watchdog of each machine's kernel."""
         devices = " ".join(f"power-{node}" for node in self.machines.nodes)
+        if not self.machines.pcsx_release:
+            self.run("pcsx property set lease-fencing=false")
         self.run(f"pcsx stonith watchdog enable --softdog && pcsx stonith delete {devices}")
         self.machines.everywhere("sync")
 
@@ -328,6 +338,7 @@ def volume_cluster(
     *,
     has_witness: bool = False,
     uses_ipv6: bool = False,
+    uses_bmcs: bool = True,
     profile: str = "vm",
     has_write_cache: bool = True,
     disk: str = "1G",
@@ -346,7 +357,7 @@ def volume_cluster(
     with machines:
         cluster = VolumeCluster(machines, has_witness=has_witness)
         if not machines.kept:
-            cluster.create(profile, uses_ipv6=uses_ipv6)
+            cluster.create(profile, uses_ipv6=uses_ipv6, uses_bmcs=uses_bmcs)
         yield cluster
 
 
