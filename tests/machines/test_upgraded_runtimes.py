@@ -29,7 +29,7 @@ pytestmark = pytest.mark.live
 PACKAGES = "drbd-utils e2fsprogs postgresql"
 JOB_INTERVAL_S = 30
 RECIPES = (
-    f"app tick schedule='*:*:0/{JOB_INTERVAL_S}' command='date +%s >>/root/ticks'",
+    f"app tick schedule='*:*:0/{JOB_INTERVAL_S}' command='date +%s >>/root/ticks' data=none",
     f"run postgresql id=db ip={ADDRESS}",
 )
 SERVERS = "head -1 /var/lib/postgresql/db/postmaster.pid; pgrep -f '/opt/shop/serve$' || :"
