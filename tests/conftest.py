@@ -4,10 +4,12 @@ import gc
 import os
 import signal
 from collections import Counter
+from unittest import mock
 
 import pytest
 from hypothesis import settings
 
+from pcsx.catalog.tables import AGENTS_BY_KEY
 from pcsx.common.lean import guard_frozen
 
 pytest_plugins = ["tests.figures"]
@@ -51,3 +53,10 @@ def pytest_collection_finish() -> None:
     """Keep the collected tests out of garbage collections, which the simulator causes often."""
     gc.freeze()
     gc.set_threshold(20_000)
+
+
+@pytest.fixture(autouse=True)
+def restore_lease_scopes():
+    """Undo the simulator's change to the catalog."""
+    with mock.patch.dict(AGENTS_BY_KEY):
+        yield

@@ -7,12 +7,16 @@ judge finds a second copy both when a successor starts too early, and when a for
 from dataclasses import dataclass, field
 
 from pcsx.agents.types import Exit
+from pcsx.catalog.model import LeaseScope
+from pcsx.catalog.tables import AGENTS_BY_KEY
 from pcsx.common.lease_model import LeaseGap, StoredDeadline
 from pcsx.daemon import effects as out
 from pcsx.daemon import events
 from tests.sim.agents import FAILED, AgentCall, AgentModel
 lazy from tests.sim.cluster import Cluster
 lazy from tests.sim.machine import Machine
+
+DUMMY = ("ocf", "pcsx", "dummy")
 
 type LeaseEffect = out.CoverResources | out.FreezeServices | out.ThawServices | out.DiscardServices
 
@@ -29,6 +33,9 @@ class Leases(AgentModel):
     """Filters and freezes the services of `ocf:pcsx:dummy`, as if they were real processes."""
 
     def __init__(self, cluster: Cluster) -> None:
+        # The real agent leaves no process, but here it stands for a service.
+        AGENTS_BY_KEY[DUMMY] = AGENTS_BY_KEY[DUMMY]._replace(lease_scope=LeaseScope.PROCESSES)
+
         self._cluster = cluster
         self.is_available = False
         """Whether the machines have the means. Set it before they boot."""

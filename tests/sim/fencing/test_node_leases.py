@@ -23,6 +23,7 @@ from tests.sim.fencing.lease_support import (
 )
 from tests.sim.judge import Violation
 from tests.sim.provisioning import append_to
+from tests.sim.resources.left_running_support import set_meta
 
 MONITORED = """<primitive id="db" class="ocf" provider="pcsx" type="dummy">
   <operations><op id="db-monitor" name="monitor" interval="1s" timeout="5s"/></operations>
@@ -298,6 +299,21 @@ def test_node_that_runs_an_uncovered_resource_is_fenced():
     await_takeover(cluster, lost)
 
     assert list_devices_used(cluster) == ["power"]
+
+
+def test_service_that_was_killed_beside_an_uncovered_one_is_recorded_as_stopped():
+    cluster = start_plain(resources=SERVICE + DISK + POWER)
+    together = '<rsc_colocation id="together" rsc="disk" with-rsc="db" score="INFINITY"/>'
+    cluster.edit(lambda tree: append_to(tree, "configuration/constraints", together))
+
+    # The scheduler does not stop it, and it has no monitor that would miss it.
+    holder = cluster.machines[place_service(cluster, on_leader=False)]
+    cluster.edit(lambda tree: set_meta(tree, "primitive", "db", "is-managed", "false"))
+    cut_all_links(cluster)
+    cluster.run(10_000)
+
+    assert "db" not in holder.services
+    assert "db" not in holder.member.local.history.active
 
 
 def test_gap_that_a_node_reports_keeps_the_others_from_taking_over():
