@@ -1,6 +1,6 @@
 """Limits on fencing a responsive node because a resource has failed on it (`on-fail=fence`).
 
-The node is spared if quorum depends on it, if only watchdogs fence, or if the resource is "kept
+The node is spared if quorum depends on it, if it has no fence device, or if the resource is "kept
 off": it has already had nodes fenced twice, and is not started again until it is cleaned up. The
 resource is blocked instead. The daemon passes these limits to the scheduler as node attributes.
 """
@@ -24,7 +24,7 @@ def reason_to_spare(rsc: Primitive, node: Node) -> str:
             f"it has failed on {node.name}, and that node will not be fenced again because {cause}"
         )
     if WATCHDOG_ONLY in node.attrs:
-        return f"it has failed on {node.name}, and a watchdog cannot fence a responsive node"
+        return f"it has failed on {node.name}, and only a fence device can fence a responsive node"
     if HOLDS_QUORUM in node.attrs:
         return f"it has failed on {node.name}, and that node cannot be fenced without losing quorum"
     return ""
