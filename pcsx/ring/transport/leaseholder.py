@@ -79,6 +79,9 @@ class Leaseholder:
         match command:
             case InheritLease():
                 self._inherit(command)
+
+                # Reported as held, it would thaw the processes that have been taken over.
+                self._drop_expired(now_ms)
             case ProposeTenure(serial, weights):
                 # The log may have the record of the tenure that is replaced, whose end would then
                 # no longer silence the services.

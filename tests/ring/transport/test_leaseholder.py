@@ -184,3 +184,9 @@ def test_release_lifts_the_deadline():
     node.command(ReleaseLease(), 1400)
 
     assert (node.stored.until_ms, node.holder.deadline_ms) == (NO_DEADLINE_MS, None)
+
+
+def test_inherited_lease_that_has_run_out_is_never_reported_as_held():
+    node = Node(until_ms=900, owner=BOOT - 1)
+
+    assert (node.report.current, node.report.is_limited) == (None, True)
