@@ -184,6 +184,12 @@ class UnitService(CoveredService):
 
         # A script can change at any time, but it matters only from the next start.
         commands = (*self.plan.commands, *(command for unit in units for command in unit.commands))
+
+        # An earlier daemon has read them. A file on a suspended volume would block the read, and
+        # the timeout would take the filter off a copy that may have a successor.
+        if self._commands is None and installed:
+            self._commands = commands
+
         if is_start or commands != self._commands:
             self._launches_containers = await _read_scripts(commands)
             self._commands = commands
