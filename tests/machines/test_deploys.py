@@ -127,6 +127,9 @@ def test_each_survives_a_power_cut(cluster: VolumeCluster):
             lambda node=node: node in cluster.fenced(only_confirmed=True), PATIENCE_S, "fenced", 3
         )
         await_answers(cluster)
+
+        # Its lease has expired, so no BMC has switched it on.
+        cluster.machines.boot(node)
         until(lambda: len(cluster.online()) == 3, PATIENCE_S, f"{node} is back", 3)
         await_second_copy(cluster, cluster.place("shop-server"))
 
@@ -134,11 +137,15 @@ def test_each_survives_a_power_cut(cluster: VolumeCluster):
 def test_blank_replacement_takes_over(cluster: VolumeCluster):
     machines = cluster.machines
     cluster.run(f"pcsx node standby n3 --wait={PATIENCE_S}")
+    takeovers = cluster.fenced(only_confirmed=True).count("n3")
     machines.cut_power("n3")
-    until(lambda: machines.is_up("n3"), PATIENCE_S, "n3 has been fenced", 2)
+
+    def has_lease_expired() -> bool:
+        return cluster.fenced(only_confirmed=True).count("n3") > takeovers
+
+    until(has_lease_expired, PATIENCE_S, "the lease of n3 has expired", 2)
     cluster.run("pcsx cluster node remove n3")
 
-    machines.cut_power("n3")
     machines.restore_snapshot("n3")
     machines.boot("n3")
     assert machines.run("n3", "id shop || ls /opt/pcsx-releases", check=False).status

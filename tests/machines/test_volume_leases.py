@@ -40,11 +40,10 @@ def writer(shop: Shop) -> Iterator[NumberWriter]:
     with shop.writer(pause_s=0.05) as writer:
         writer.wait_for_a_success()
         yield writer
-        primary, _ = shop.wait_until_mirrored()
+        shop.wait_until_mirrored()
 
     assert shop.count_lost(writer) == 0
     assert shop.list_split_brains() == []
-    shop.wait_until_green(primary)
 
 
 def measure_downtime_s(writer: NumberWriter, since: float) -> float:
@@ -103,7 +102,7 @@ def test_primary_whose_daemon_hangs_stays_suspended_until_it_is_killed(
     shop: Shop, writer: NumberWriter, figure: Figure, signal: str
 ):
     primary, standby = shop.wait_until_mirrored()
-    kills = read_console(shop, primary).count("killing shop-volume")
+    logged = len(read_console(shop, primary))
 
     pids = shop.cluster.run(f"pids=$(echo {DAEMON}); kill -STOP $pids; echo $pids", primary)
     hung_at = time.monotonic()
@@ -119,7 +118,12 @@ def test_primary_whose_daemon_hangs_stays_suspended_until_it_is_killed(
     shop.cluster.run(f"kill -{signal} {pids}", primary)
     assert shop.wait_until_mirrored() == (standby, primary)
     assert identify_program(shop, standby) == program
-    assert read_console(shop, primary).count("killing shop-volume") > kills
+
+    # A daemon that has a file of the volume open is killed with it.
+    since_hang = read_console(shop, primary)[logged:]
+    assert "killing shop-volume" in since_hang
+    assert "killing shop-server" in since_hang
+    assert "the brain process exited with status -9" not in since_hang
 
 
 @pytest.mark.parametrize("outage_s", [2, 5, 30, 120])
