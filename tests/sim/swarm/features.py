@@ -124,7 +124,7 @@ FEATURES: Final = (
             before_boot=lambda scene: roles.judge_roles(scene.cluster)),
     Feature("notify", share=0.4, needs=(("promotable",),), meta={"stores": {"notify": "true"}}),
     # Only an administrator who accepts a loss helps once the last current copy is gone for good.
-    Feature("volume", share=0.04, needs=(FENCING, TWO_OR_MORE),
+    Feature("volume", share=0.04, needs=((*FENCING, "leases-only"), TWO_OR_MORE),
             excludes=(*_NODE_REMOVALS, "shutdown-lock"),
             resources=volumes.RESOURCES, constraints=volumes.CONSTRAINTS,
             before_boot=volumes.add_volume, recovery_ms=volumes.RECOVERY_MS),
