@@ -5,26 +5,26 @@ the cluster connects every 5 ms. `--only` selects from these parts:
 
 - crash: `kill -9`, beside the same program under systemd's `Restart=always` on the same machine.
 - dependency: the program exits at each start for a minute. The time counts from the end of that.
-- watchdog: a power cut with watchdog fencing, beside Pacemaker with diskless SBD. The watchdogs are
-  pipes; the wait is the same.
+- leases: a power cut, a cut cable and a hung daemon without fencing hardware, beside a power cut
+  under Pacemaker with diskless SBD. Its watchdogs are pipes; the wait is the same.
 - two-nodes: a power cut under a virtual IP with `requires=nothing`, beside keepalived.
-- saturation, only on request: the longest time between two feeds in ten minutes of full load.
+- saturation, only on request: the pauses in ten minutes of full load.
 """
 
 import argparse
 import ast
+import itertools
 import os
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager
-from pathlib import Path
+from collections.abc import Callable, Collection, Iterator
+from contextlib import contextmanager
 from typing import Final
 
 from tests.bench.diskless_sbd import pacemaker_with_sbd
 from tests.bench.figures import compared, median
-from tests.bench.saturation import saturated, timing_feeds
+from tests.bench.saturation import saturated
 from tests.bench.virtual_ip import POWER, downtime_s, measure_keepalived
 from tests.live import shop
 from tests.live.cluster import SERVICE, Cluster
@@ -32,6 +32,10 @@ from tests.live.lab import Lab, Machine
 from tests.live.node_loss import come_back
 from tests.live.systemd import SystemdMachine
 
+type Fault = Callable[[Machine], float]
+"""Strikes a machine, and returns when."""
+
+LIMITS_S: Final = {"vm": 9.5, "fast": 1.0}
 OUTAGE_S: Final = 60
 SATURATION_S: Final = 600
 QUIET_S: Final = 5
@@ -117,12 +121,12 @@ def measure_dependency(cluster: Cluster, runs: int) -> None:
     print(f"after a minute without the dependency: {_format(times)}; {_verdict(median(times), 30)}")
 
 
-def _cut_power(lab: Lab, victim: Machine, *, is_dc: bool) -> float:
-    """Return the downtime after *victim* loses power."""
+def _measure_downtime(lab: Lab, victim: Machine, fault: Fault, *, is_dc: bool) -> float:
+    """Return the downtime after *fault* has struck *victim*."""
     with _client(lab) as (answer, await_return):
         assert answer, "the program is not running"
-        cut = victim.power_off()
-        downtime_s = await_return() - cut
+        struck = fault(victim)
+        downtime_s = await_return() - struck
 
     role = "the DC" if is_dc else "not the DC"
     print(
@@ -131,15 +135,50 @@ def _cut_power(lab: Lab, victim: Machine, *, is_dc: bool) -> float:
     return downtime_s
 
 
-def _measure_pcsx_watchdog(runs: int) -> list[float]:
-    times = []
-    with _three_nodes() as cluster:
-        print(cluster.pcsx("--version").out.strip())
-        for _ in range(runs):
-            _recover(cluster)
-            victim = cluster.holder()
-            times.append(_cut_power(cluster.lab, victim, is_dc=cluster.dc() is victim))
-            come_back(cluster, victim)
+def _hang_daemon(machine: Machine) -> float:
+    command = "LC_ALL=C; systemctl kill --signal=STOP pcsx; echo $EPOCHREALTIME"
+    return float(machine.run(command).out)
+
+
+FAULTS: Final[dict[str, Fault]] = {
+    "power cut": Machine.power_off,
+    "cut cable": Machine.cut_link,
+    "hung daemon": _hang_daemon,
+}
+
+
+def _repair(cluster: Cluster, victim: Machine) -> None:
+    if not victim.is_on:
+        come_back(cluster, victim)
+        return
+
+    victim.reconnect_link()
+    victim.run("systemctl kill --signal=CONT pcsx")
+    cluster.wait_online(len(cluster.lab.machines), at=victim)
+    cluster.settle()
+
+
+def _place_program(cluster: Cluster, *, on_dc: bool) -> Machine:
+    dc = cluster.dc()
+    if (cluster.holder() is dc) != on_dc:
+        target = next(machine for machine in cluster.lab.machines if (machine is dc) == on_dc)
+        cluster.pcsx(f"resource move shop {target.name} --wait")
+
+    _recover(cluster)
+    return cluster.holder()
+
+
+def _measure_takeovers(profile: str, runs: int) -> dict[str, list[float]]:
+    times: dict[str, list[float]] = {}
+    with _three_nodes(profile) as cluster:
+        for (name, fault), on_dc in itertools.product(FAULTS.items(), (False, True)):
+            case = f"{profile}: {name}{' on the DC' if on_dc else ''}"
+            print(case)
+            for _ in range(runs):
+                victim = _place_program(cluster, on_dc=on_dc)
+                downtime_s = _measure_downtime(cluster.lab, victim, fault, is_dc=on_dc)
+                times.setdefault(case, []).append(downtime_s)
+                _repair(cluster, victim)
     return times
 
 
@@ -150,64 +189,54 @@ def _measure_pacemaker_watchdog(runs: int) -> list[float]:
         for _ in range(runs):
             time.sleep(QUIET_S)
             victim = cluster.holder()
-            times.append(_cut_power(cluster.lab, victim, is_dc=cluster.is_dc(victim)))
+            is_dc = cluster.is_dc(victim)
+            times.append(_measure_downtime(cluster.lab, victim, Machine.power_off, is_dc=is_dc))
             cluster.rejoin(victim)
     return times
 
 
-def measure_watchdog(runs: int) -> None:
-    """Print the downtime after a power cut, beside Pacemaker's."""
-    ours = _measure_pcsx_watchdog(runs)
-    pacemaker = _measure_pacemaker_watchdog(runs)
-    print(compared([("power cut with watchdog fencing", ours, "Pacemaker, SBD", pacemaker, 0.5)]))
+def measure_leases(profiles: Collection[str], runs: int) -> None:
+    """Print the downtimes without fencing hardware, beside Pacemaker's after a power cut."""
+    for profile in profiles:
+        ours = _measure_takeovers(profile, runs)
+        if profile in LIMITS_S:
+            for case, times in ours.items():
+                print(f"{case}: {_format(times)}; {_verdict(median(times), LIMITS_S[profile])}")
+            continue
+
+        theirs = _measure_pacemaker_watchdog(runs)
+        print(compared([(case, ours[case], "Pacemaker, SBD", theirs, 0.22) for case in ours]))
 
 
 def measure_saturation(busy_loops: int | None) -> None:
-    """Print how close saturated processors and a saturated disk bring each node to a reset."""
-    with _three_nodes() as cluster:
+    """Print whether saturated processors and a saturated disk pause or restart the program."""
+    with _three_nodes() as cluster, _client(cluster.lab) as (before, _):
         lab = cluster.lab
         loads = []
-        with saturated(lab, busy_loops), timing_feeds(map(_watchdog_of, lab.machines)) as gaps_s:
+        with saturated(lab, busy_loops):
             for _ in range(SATURATION_S // 10):
                 time.sleep(10)
                 loads.append(os.getloadavg()[0])
 
         print(f"load average on {os.cpu_count()} cores: {min(loads):.1f} … {max(loads):.1f}")
-        print(cluster.pcsx("stonith watchdog status").out.strip())
+        with _client(lab) as (after, _):
+            print("the same process answers" if after == before else "the program has RESTARTED")
+
         for machine in lab.machines:
-            gap_s = gaps_s[_watchdog_of(machine)]
             log = (machine.place / "share/daemon.log").read_text()
             print(
-                f"{machine.name}: at most {gap_s:.2f} s between feeds; "
-                f"{log.count('has no quorum')} losses of quorum, "
-                f"{log.count('lease has ended')} of the lease, {log.count(' stop ok ')} stops"
+                f"{machine.name}: {log.count('has no quorum')} losses of quorum, "
+                f"{log.count('pausing the services')} pauses, {log.count(' stop ok ')} stops"
             )
 
 
-def _watchdog_of(machine: Machine) -> Path:
-    return machine.place / "share/dev/watchdog0"
-
-
 @contextmanager
-def _three_nodes() -> Iterator[Cluster]:
-    """Yield a cluster with watchdog fencing that is running the program."""
-    with Lab(3, SystemdMachine) as lab, ExitStack() as pipes:
-        drop_in = "[Service]\nEnvironment=PCSX_TEST_WATCHDOG=/rig\n"
+def _three_nodes(profile: str = "standard") -> Iterator[Cluster]:
+    """Yield a cluster without fencing hardware that is running the program."""
+    with Lab(3, SystemdMachine) as lab:
         cluster = Cluster(lab)
         shop.install(lab)
-        for machine in lab.machines:
-            machine.put("/etc/systemd/system/pcsx.service.d/watchdog.conf", drop_in.encode())
-            entry = machine.place / "share/sys/class/watchdog/watchdog0"
-            entry.mkdir(parents=True)
-            (entry / "identity").write_text("pipe")
-
-            watchdog = _watchdog_of(machine)
-            watchdog.parent.mkdir()
-            os.mkfifo(watchdog)
-            pipes.callback(os.close, os.open(watchdog, os.O_RDWR))
-
-        cluster.form()
-        cluster.pcsx("stonith watchdog enable")
+        cluster.form(profile)
         cluster.pcsx(f"{shop.RECIPE} --wait")
         print(cluster.pcsx("status --check", check=False).out.strip())
         yield cluster
@@ -233,10 +262,12 @@ def measure_two_nodes(runs: int) -> None:
 def main() -> None:
     """Measure the selected parts."""
     parts = {"crash": measure_crash, "dependency": measure_dependency}
-    names = [*parts, "watchdog", "two-nodes"]
+    names = [*parts, "leases", "two-nodes"]
     parser = argparse.ArgumentParser(prog="python -m tests.bench.application")
     parser.add_argument("runs", type=int, nargs="?", default=3)
     parser.add_argument("--only", nargs="+", choices=[*names, "saturation"], default=names)
+    profiles = ["standard", *LIMITS_S]
+    parser.add_argument("--profiles", nargs="+", choices=profiles, default=profiles)
     parser.add_argument("--busy-loops", type=int, help="for saturation; default: two for each core")
     given = parser.parse_args()
     if os.geteuid() != 0:
@@ -245,8 +276,8 @@ def main() -> None:
         with _three_nodes() as cluster:
             for measure in selected:
                 measure(cluster, given.runs)
-    if "watchdog" in given.only:
-        measure_watchdog(given.runs)
+    if "leases" in given.only:
+        measure_leases(given.profiles, given.runs)
     if "two-nodes" in given.only:
         measure_two_nodes(given.runs)
     if "saturation" in given.only:

@@ -1,69 +1,172 @@
-"""PostgreSQL's return after an outage of the whole network: `python -m tests.bench.network_outage`.
+"""The return after an outage of the whole network: `python -m tests.bench.network_outage [RUNS]`.
 
-Needs root. Three nodes in namespaces have watchdog fencing, and their watchdogs are plain files.
-tests/machines/test_network_outage.py has real watchdogs, but its machines are many times slower.
+Needs root, systemd, PostgreSQL and Redis. Three nodes in namespaces have no fencing hardware, and
+run an application and both databases. A client outside writes to each, with a new connection each
+time. The run fails if a process is replaced, or an acknowledged write is lost.
 """
 
 import argparse
+import subprocess
+import sys
+import threading
 import time
+from collections.abc import Callable
 from statistics import median
 from typing import Final
 
 from tabulate import tabulate
 
-from tests.bench.postgresql import Ours
-from tests.live.cluster import Cluster
-from tests.live.lab import Lab, until
+from tests.bench.postgresql import WithLeases
+from tests.live import shop
+from tests.live.cluster import SERVICE
+from tests.live.lab import NET, Lab, until
+from tests.live.lease_support import open_outside
+from tests.live.systemd import SystemdMachine
+from tests.machines.postgresql import PSQL
 
-OUTAGES_S: Final = (5, 15)
-"""A shorter outage stops nothing, and a longer one ends in the same way."""
-WATCHDOG: Final = "/var/log/watchdog"
-REST_S: Final = 5
+OUTAGES_S: Final = (2, 5, 30, 120)
+GOAL_S: Final = 2
+REST_S: Final = 8
+SHOP: Final = f"{NET}.201"
+REDIS: Final = f"{NET}.202"
+PASSWORD: Final = "secret"
+REDIS_SETTINGS: Final = f"bind *\nrequirepass {PASSWORD}\nmasterauth {PASSWORD}"
+
+type Request = Callable[[int], str | None]
+"""Writes a number, and returns what identifies the server's process; None if it has failed."""
 
 
-class WithWatchdogs(Ours):
-    """The recipe in a cluster without fence devices."""
+class Writer(threading.Thread):
+    """Repeats a *request* with increasing numbers."""
+
+    def __init__(self, request: Request) -> None:
+        super().__init__(daemon=True)
+        self._request = request
+        self.is_over = threading.Event()
+        self.servers: set[str] = set()
+        self.acknowledged: dict[int, float] = {}
+        """When each number was acknowledged."""
+
+    def run(self) -> None:
+        number = 0
+        while not self.is_over.wait(0.05):
+            number += 1
+            if server := self._request(number):
+                self.servers.add(server)
+                self.acknowledged[number] = time.time()
+
+    def await_answer(self, since: float) -> float:
+        """Return how long after *since* a request has first succeeded."""
+
+        def list_later() -> list[float]:
+            return [moment for moment in list(self.acknowledged.values()) if moment > since]
+
+        until(list_later, 90, "an answer", 0.1)
+        return min(list_later()) - since
+
+
+class Clients:
+    """The requests of a client outside the cluster."""
 
     def __init__(self, lab: Lab) -> None:
-        lab.environment |= {"PCSX_TEST_WATCHDOG": "1", "PCSX_WATCHDOG": WATCHDOG}
-        super().__init__(lab)
-        for machine in lab.machines:
-            machine.run(f"touch {WATCHDOG}")
+        self._lab = lab
 
-    def enable_fencing(self, cluster: Cluster) -> None:
-        cluster.pcsx("stonith watchdog enable")
+    def _run(self, *words: str) -> str | None:
+        command = ["ip", "netns", "exec", self._lab.outside, *words]
+        try:
+            ran = subprocess.run(command, capture_output=True, text=True, timeout=1, check=False)
+        except subprocess.TimeoutExpired:
+            return None
+        return ran.stdout.strip() if ran.returncode == 0 else None
 
-    def measure_return_s(self, outage_s: int) -> float:
-        """Return how long after the network a restarted server commits a write."""
-        self.wait_for_replicas()
-        time.sleep(REST_S)
-        write = "INSERT INTO t VALUES (1) RETURNING pg_postmaster_start_time()"
-        self.ask(self.first, "CREATE TABLE IF NOT EXISTS t (n int)")
-        old_server = self.ask(self.first, write)
+    def ask_shop(self, _number: int) -> str | None:
+        with open_outside(self._lab) as connection:
+            connection.settimeout(0.3)
+            try:
+                connection.connect((SHOP, 8080))
+                return connection.recv(999).decode()
+            except OSError:
+                return None
 
-        self.lab.partition(*([machine] for machine in self.lab.machines))
-        time.sleep(outage_s)
-        self.lab.partition()
+    def ask_postgresql(self, sql: str) -> str | None:
+        return self._run(PSQL, f"host={SERVICE} user=postgres password={PASSWORD}", "-XAtqc", sql)
 
-        began = time.monotonic()
-        until(lambda: self.ask(self.first, write) not in (None, old_server), 60, "a write", 0.1)
-        return time.monotonic() - began
+    def write_postgresql(self, number: int) -> str | None:
+        insert = f"INSERT INTO t VALUES ({number}) RETURNING pg_postmaster_start_time()"
+        return self.ask_postgresql(insert)
+
+    def ask_redis(self, *words: str) -> str | None:
+        return self._run("redis-cli", "-e", "-h", REDIS, "-a", PASSWORD, *words)
+
+    def write_redis(self, number: int) -> str | None:
+        script = "redis.call('SADD', 't', ARGV[1]) return redis.call('INFO'):match('run_id:(%w+)')"
+        return self.ask_redis("EVAL", script, "0", str(number))
+
+
+def _start_services(lab: Lab) -> None:
+    shop.install(lab)
+    servers = WithLeases(lab)
+    servers.begin()
+
+    cluster = servers.cluster
+    cluster.pcsx(f"recipe app shop command={shop.PROGRAM} ip={SHOP} port=8080 --wait")
+
+    for machine in lab.machines:
+        machine.run(f"echo '{REDIS_SETTINGS}' >>/etc/redis/redis.conf")
+    cluster.pcsx(f"recipe redis cache ip={REDIS} --wait")
+
+    servers.wait_for_replicas()
+    servers.ask(servers.first, "CREATE TABLE t (n int)")
+
+
+def _check_writes(name: str, writer: Writer, stored: str | None) -> None:
+    lost = writer.acknowledged.keys() - set(map(int, (stored or "").split()))
+    print(f"{name}: {len(lost)} of {len(writer.acknowledged)} acknowledged writes are lost")
+    assert not lost
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m tests.bench.network_outage")
     parser.add_argument("runs", type=int, nargs="?", default=3)
-    runs = parser.parse_args().runs
+    parser.add_argument("--outages", type=int, nargs="+", default=OUTAGES_S, help="in seconds")
+    given = parser.parse_args()
 
-    rows = []
-    with Lab(3) as lab:
-        servers = WithWatchdogs(lab)
-        servers.begin()
-        for outage_s in OUTAGES_S:
-            times_s = [servers.measure_return_s(outage_s) for _ in range(runs)]
-            rows.append((outage_s, median(times_s), max(times_s), "at most 10"))
+    times_s: dict[tuple[str, int], list[float]] = {}
+    with Lab(3, SystemdMachine) as lab:
+        _start_services(lab)
+        clients = Clients(lab)
+        writers = {
+            "application": Writer(clients.ask_shop),
+            "PostgreSQL": Writer(clients.write_postgresql),
+            "Redis": Writer(clients.write_redis),
+        }
+        for writer in writers.values():
+            writer.start()
 
-    print(tabulate(rows, ("outage, s", "median, s", "longest, s", "goal"), floatfmt=".1f"))
+        for outage_s in sorted(given.outages * given.runs):
+            time.sleep(REST_S)
+            for machine in lab.machines:
+                machine.cut_link()
+            time.sleep(outage_s)
+            returned = max(machine.reconnect_link() for machine in lab.machines)
+
+            for name, writer in writers.items():
+                took_s = writer.await_answer(returned)
+                times_s.setdefault((name, outage_s), []).append(took_s)
+                print(f"{outage_s} s, {name}: {took_s:.2f} s, {len(writer.servers)} processes")
+
+        time.sleep(REST_S)
+        for writer in writers.values():
+            writer.is_over.set()
+            writer.join()
+
+        _check_writes("PostgreSQL", writers["PostgreSQL"], clients.ask_postgresql("TABLE t"))
+        _check_writes("Redis", writers["Redis"], clients.ask_redis("SMEMBERS", "t"))
+
+    rows = [(*case, median(times), max(times), GOAL_S) for case, times in sorted(times_s.items())]
+    print(tabulate(rows, ("", "outage, s", "median, s", "longest, s", "goal"), floatfmt=".1f"))
+    if replaced := [name for name, writer in writers.items() if len(writer.servers) != 1]:
+        sys.exit(f"not the same process throughout: {', '.join(replaced)}")
 
 
 if __name__ == "__main__":

@@ -23,7 +23,8 @@ from typing import NamedTuple
 
 from tests.bench.figures import compared
 from tests.live.cluster import PCSX, SERVICE, Cluster
-from tests.live.lab import NET, Lab, Machine, until
+from tests.live.lab import CHECKOUT, NET, Lab, Machine, until
+from tests.live.systemd import SystemdMachine
 from tests.machines.postgresql import PSQL
 from tests.released.tree import COMMITS, compiled_release
 
@@ -52,6 +53,8 @@ GIGABYTE_SCALE = 69
 """The scale factor at which pgbench's tables take 1 GB."""
 LOAD = "--client=4 --rate=200"
 COMMITS_TIMED = 2000
+NO_THROTTLE = "property set load-threshold=100000%"
+"""The nodes share a kernel, so each would throttle its operations by the load of all."""
 
 
 class Downtime(NamedTuple):
@@ -223,11 +226,9 @@ class Ours(Servers):
     more_values = ""
 
     def begin(self) -> None:
-        cluster = Cluster(self.lab)
+        cluster = self.cluster = Cluster(self.lab)
         cluster.form(power=False)
-        # The nodes share a kernel, so each would throttle its operations by the load of all.
-        self.first.spawn(f"{PCSX} property set load-threshold=100000%", "property.log")
-        self.enable_fencing(cluster)
+        self.configure(cluster)
         cluster.pcsx(
             f"recipe run postgresql id=db ip={SERVICE} prefix=24 nic=eth0 data={PLACE}/data "
             f"{self.more_values} --wait"
@@ -235,11 +236,23 @@ class Ours(Servers):
         sql = "ALTER ROLE postgres PASSWORD 'secret'"
         self.first.run(f'cd /; runuser -u postgres -- {PSQL} -c "{sql}"')
 
-    def enable_fencing(self, cluster: Cluster) -> None:
+    def configure(self, cluster: Cluster) -> None:
+        self.first.spawn(f"{PCSX} {NO_THROTTLE}", "property.log")
         cluster.fencing()
 
     def switch(self, old: Machine, new: Machine) -> None:
         old.spawn(f"{PCSX} resource move db {new.name} --promoted", "switch.log")
+
+
+class WithLeases(Ours):
+    """The recipe without fencing hardware, on machines with systemd."""
+
+    def configure(self, cluster: Cluster) -> None:
+        cluster.pcsx(NO_THROTTLE)
+
+    def switch(self, old: Machine, new: Machine) -> None:
+        move = f"{PCSX} resource move db {new.name} --promoted"
+        old.run(f"systemd-run --quiet --setenv=PYTHONPATH={CHECKOUT} {move}")
 
 
 class WithReader(Ours):
@@ -315,6 +328,7 @@ def main() -> None:
     add("timers", nargs="?", choices=TIMERS, default="tuned", help="those of Patroni")
     add("--runs", type=int, default=3, help="the table has the medians")
     add("--load", action="store_true", help=f"with 1 GB of data, and pgbench {LOAD}")
+    add("--leases", action="store_true", help="pcsx without a fence device")
     peers = ["Patroni", NO_READER, *COMMITS]
     add("--beside", choices=peers, default="Patroni", help="or a release of pcsx")
     given = parser.parse_args()
@@ -326,9 +340,9 @@ def main() -> None:
     compileall.compile_dir(Path(__file__).parents[2] / "pcsx", quiet=1)
     with compiled_release(given.beside) if is_release else contextlib.nullcontext() as tree:
         for _ in range(given.runs):
-            with Lab(3) as lab:
-                servers = WithReader(lab) if has_reader else Ours(lab)
-                ours.append(servers.measure(is_loaded=given.load))
+            with Lab(3, SystemdMachine if given.leases else Machine) as lab:
+                kind = WithLeases if given.leases else WithReader if has_reader else Ours
+                ours.append(kind(lab).measure(is_loaded=given.load))
             print("pcsx", ours[-1], flush=True)
             with Lab(3) as lab:
                 if has_reader:
