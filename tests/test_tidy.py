@@ -795,6 +795,6 @@ def test_agents_write_their_records_only_by_compare_and_swap():
     assert {name: count for name, count in users.items() if name.startswith("pcsx.services")} == {
         "pcsx.services.ocf.records": 1,
         "pcsx.services.ocf.handover": 1,  # deletes the records of a released database
-        "pcsx.services.postgresql.agent.cluster": 1,  # reads whether fencing is enabled
+        "pcsx.services.postgresql.agent.cluster": 2,  # reads how nodes are fenced
         "pcsx.services.redis.agent.cluster": 1,  # reads and resets an administrator's choice
     }

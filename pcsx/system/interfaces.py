@@ -23,6 +23,8 @@ _RTM_SETLINK = 19
 _RTM_NEWADDR = 20
 _RTM_DELADDR = 21
 _RTM_GETADDR = 22
+_RTM_DELNEIGH = 29
+_RTM_GETNEIGH = 30
 _SOCK_DIAG_BY_FAMILY = 20
 _SOCK_DESTROY = 21
 _IFLA_ADDRESS = 1
@@ -37,6 +39,8 @@ _IFA_F_SECONDARY = 1
 _IFA_F_NODAD = 2
 _IFA_F_DADFAILED = 8
 _IFA_F_PERMANENT = 0x80
+_NDA_DST = 1
+_NUD_INCOMPLETE = 1
 _IFF_UP = 1
 _IFF_NOARP = 0x80
 _ARPHRD_ETHER = 1
@@ -47,6 +51,7 @@ _CONNECTED_STATES = sum(1 << state for state in (1, 4, 8, 9))
 
 _IFINFOMSG = struct.Struct("=BxHiII")
 _IFADDRMSG = struct.Struct("=BBBBI")
+_NDMSG = struct.Struct("=BxxxiHBB")
 _INET_DIAG_REQ = struct.Struct("=BBxxI48s")
 
 LOOPBACK_INDEX = 1
@@ -138,6 +143,19 @@ def list_addresses(family: int) -> list[AssignedAddress]:
     messages = request(_RTM_GETADDR, _IFADDRMSG.pack(family, 0, 0, 0, 0), NLM_F_DUMP)
     # A kernel without IPv6 answers with the addresses of all other families.
     return [AssignedAddress(message) for message in messages if message[0] == family]
+
+
+def drop_unresolved_packets() -> None:
+    """Drop the packets that are waiting for an answer to ARP or neighbour discovery."""
+    for message in request(_RTM_GETNEIGH, _NDMSG.pack(0, 0, 0, 0, 0), NLM_F_DUMP):
+        family, index, state, _, _ = _NDMSG.unpack_from(message)
+        if state != _NUD_INCOMPLETE:
+            continue
+
+        ip = decode_attributes(message[_NDMSG.size :])[_NDA_DST]
+        entry = _NDMSG.pack(family, index, 0, 0, 0) + encode_attribute(_NDA_DST, ip)
+        with suppress(FileNotFoundError):  # the kernel has given up on it meanwhile
+            request(_RTM_DELNEIGH, entry)
 
 
 def add_address(ip: bytes, prefix: int, index: int) -> None:

@@ -38,6 +38,7 @@ from pcsx.daemon.io.lease.services import AgentService, CoveredService, UnitServ
 from pcsx.daemon.io.lease.stacks import SliceService
 from pcsx.daemon.io.started import RUNNING_CODES
 from pcsx.daemon.io.threads import in_a_thread
+from pcsx.system.interfaces import drop_unresolved_packets
 from pcsx.system.mounts import watch_mounts
 
 TICK_S: Final = 1.0
@@ -86,6 +87,7 @@ class LeaseEnforcer:
         self._begin_task = begin
         self._pipe = pipe
         self._feed = feed
+        self._warn = warn
 
         self._inherited = deadline.read() if deadline else None
         self._processes = ProcessCoverage(deadline, manager, warn, running) if deadline else None
@@ -175,6 +177,12 @@ class LeaseEnforcer:
         return processes.is_idle and self._addresses.is_idle
 
     async def _freeze(self, processes: ProcessCoverage) -> None:
+        # They have passed the filters, and would leave if the link returned after the takeover.
+        try:
+            drop_unresolved_packets()
+        except OSError as error:
+            self._warn(f"cannot drop the packets that are waiting for a neighbour: {error}")
+
         async with self._pause_lock:
             await processes.freeze()
 

@@ -21,7 +21,13 @@ from pcsx.daemon.io.lease.deadline import SharedDeadline
 from pcsx.system import bpf
 from pcsx.system.address_announcements import announce
 from pcsx.system.egress_hooks import ClsactHook, EgressHook, TcxHook, choose_egress_hook
-from pcsx.system.interfaces import Interface, add_address, parse_ip, reset_connections
+from pcsx.system.interfaces import (
+    Interface,
+    add_address,
+    drop_unresolved_packets,
+    parse_ip,
+    reset_connections,
+)
 from tests.daemon.io.lease.network_support import (
     IPV4,
     IPV6,
@@ -204,6 +210,25 @@ def test_one_address_on_two_interfaces_is_a_gap(node: Node) -> None:
 
 
 # --- the end of the lease ---
+
+
+@live
+@both_families
+@pytest.mark.parametrize("is_dropped", [True, False], ids=["dropped", "control"])
+def test_packet_that_waits_for_a_neighbour_is_dropped(observer, family, is_dropped) -> None:
+    server = observer.open_socket(family.socket_family, socket.SOCK_DGRAM)
+    server.bind(("", 9))
+    server.settimeout(30)
+
+    with socket.socket(family.socket_family, socket.SOCK_DGRAM) as client:
+        client.sendto(b"stale", (family.vip, 9))
+        if is_dropped:
+            drop_unresolved_packets()
+
+        observer.sh(f"ip address add {family.vip}/{family.prefix} dev eth0")
+        client.sendto(b"new", (family.vip, 9))
+
+    assert server.recv(9) == (b"new" if is_dropped else b"stale")
 
 
 @live
