@@ -27,9 +27,10 @@ from tests.released.tree import RELEASED_VERSION
 pytestmark = pytest.mark.live
 
 PACKAGES = "drbd-utils e2fsprogs postgresql"
-JOB_INTERVAL_S = 30
+JOB_INTERVAL_S = 120
+"""A run waits for the daemon, whose restart can take most of a minute on a busy host."""
 RECIPES = (
-    f"app tick schedule='*:*:0/{JOB_INTERVAL_S}' command='date +%s >>/root/ticks' data=none",
+    f"app tick schedule='*:0/{JOB_INTERVAL_S // 60}' command='date +%s >>/root/ticks' data=none",
     f"run postgresql id=db ip={ADDRESS}",
 )
 SERVERS = "head -1 /var/lib/postgresql/db/postmaster.pid; pgrep -f '/opt/shop/serve$' || :"
@@ -99,7 +100,7 @@ def upgrade(cluster: VolumeCluster, file: Path) -> None:
 
     def list_interpreters() -> set[str]:
         scripts = "".join(ran.out for ran in machines.everywhere(SCRIPTS))
-        return {*re.findall(r"/[\w/.]+/python3\b", scripts)}
+        return {*re.findall(r"/[\w/.]+/bin/python3\b", scripts)}
 
     current = cluster.run(DAEMON).strip()
     until(lambda: list_interpreters() == {current}, PATIENCE_S, "all use the new runtime", 5)
