@@ -72,8 +72,8 @@ def assert_ended(node: LeasedMachine) -> None:
 
 def test_services_of_a_hung_daemon_are_ended_and_it_learns_that(node):
     node.call("lease", 0)
-    signal_daemon(node, "STOP")
     assert node.is_working("shop")
+    signal_daemon(node, "STOP")
 
     await_reaper(node)
     assert_ended(node)
@@ -88,6 +88,21 @@ def test_services_of_a_hung_daemon_are_ended_and_it_learns_that(node):
     node.operate("vip", "start")
     node.operate("shop", "start")
     node.observer.await_writes("shop")
+
+
+def test_services_of_a_hung_daemon_are_frozen_first_and_go_on_if_it_returns(node):
+    pid = node.show("shop", "MainPID")
+    node.call("lease", 0)
+    signal_daemon(node, "STOP")
+
+    until(lambda: not node.is_working("shop"), 30, "shop is frozen")
+    assert_untouched(node, pid)
+
+    signal_daemon(node, "CONT")
+    node.call("lease", HOUR_MS)
+    node.call("thaw")
+    until(lambda: node.is_working("shop"), 30, "shop goes on")
+    assert_untouched(node, pid)
 
 
 def test_frozen_services_of_a_dead_daemon_are_ended(node):

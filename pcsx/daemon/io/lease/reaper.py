@@ -1,4 +1,4 @@
-"""The reaper: ends the covered services of a node whose lease has ended and whose brain is gone.
+"""The reaper: freezes and then ends the services of a node that has neither a lease nor a brain.
 
 The kernel has silenced them already, but they could still write files or use Unix sockets. The
 shell of `reaper_timer.py` runs this module with the claim and its token, and with the timer as its
@@ -20,8 +20,8 @@ from pcsx.daemon.io.lease.address_table import PIN_NAME, AddressTable
 from pcsx.daemon.io.lease.deadline import PINS, SharedDeadline
 from pcsx.daemon.io.lease.drop_ins import FilterDropIns
 from pcsx.daemon.io.lease.filters import ProcessFilter, list_filter_names
-from pcsx.daemon.io.lease.freezer import kill_filtered_processes
-from pcsx.daemon.io.lease.reaper_timer import REAPING_S
+from pcsx.daemon.io.lease.freezer import freeze_processes, kill_filtered_processes
+from pcsx.daemon.io.lease.reaper_timer import ALERT_S, REAPING_S, SILENCE_S
 from pcsx.ring.port import Priority
 from pcsx.system.programs import try_program
 
@@ -31,6 +31,9 @@ _SYSTEMCTL_S: Final = 10
 
 def reap_after_lease(claim: Path, token: str, timer: int) -> None:
     """Wait for the end of the lease and discard the services, unless a brain takes charge."""
+    discard_at_s = time.monotonic() + SILENCE_S - ALERT_S
+    is_frozen = False
+
     while True:
         with claim.open("r+") as file:
             fcntl.flock(file, fcntl.LOCK_EX)
@@ -46,7 +49,14 @@ def reap_after_lease(claim: Path, token: str, timer: int) -> None:
             if until_ms >= NO_DEADLINE_MS:
                 return
 
-            if until_ms <= time.clock_gettime_ns(time.CLOCK_BOOTTIME) // 1_000_000:
+            left_ms = until_ms - time.clock_gettime_ns(time.CLOCK_BOOTTIME) // 1_000_000
+
+            # Their successors are about to start. A brain that returns in time thaws them.
+            if left_ms <= 0 and not is_frozen:
+                freeze_processes(_open_filters(deadline))
+                is_frozen = True
+
+            if left_ms <= 0 and time.monotonic() >= discard_at_s:
                 # The next brain waits for the lock. The default action of the alarm releases it.
                 signal.alarm(REAPING_S)
                 file.truncate(0)
@@ -54,12 +64,16 @@ def reap_after_lease(claim: Path, token: str, timer: int) -> None:
                 return
 
         os.close(deadline.descriptor)
-        time.sleep(_POLL_S)
+        time.sleep(min(_POLL_S, left_ms / 1000) if left_ms > 0 else _POLL_S)
+
+
+def _open_filters(deadline: SharedDeadline) -> list[ProcessFilter]:
+    return [ProcessFilter(deadline, name) for name in list_filter_names(deadline)]
 
 
 def _discard_services(deadline: SharedDeadline) -> None:
     # Everything is silenced for good first, because the heart may get a new lease at any moment.
-    filters = [ProcessFilter(deadline, name) for name in list_filter_names(deadline)]
+    filters = _open_filters(deadline)
     for filter in filters:
         filter.switch_off()
 

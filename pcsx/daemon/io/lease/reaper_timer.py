@@ -23,9 +23,11 @@ from pcsx.daemon.io.threads import in_a_thread
 from pcsx.system.files import try_lock
 from pcsx.system.interpreter import python_command
 
+ALERT_S: Final = 2.0
+"""After this time without the brain, the reaper starts, in time for a standard lease's end."""
 SILENCE_S: Final = 10.0
-"""How long the brain may be absent. A restart after a crash takes less."""
-POSTPONE_S: Final = 2.0
+"""How long the brain may be absent before its services are killed. A restart takes less."""
+POSTPONE_S: Final = 1.0
 REAPING_S: Final = 60
 """How long a reaper may hold the lock."""
 
@@ -71,7 +73,7 @@ class ReaperTimer:
             try:
                 async with self._lock_claim():
                     self._claim.write_text(self._token)
-                    os.timerfd_settime(self._timer, initial=SILENCE_S)
+                    os.timerfd_settime(self._timer, initial=ALERT_S)
             except OSError as error:
                 self._report_failure(str(error.strerror))
                 return
@@ -102,8 +104,8 @@ class ReaperTimer:
                 return not self._is_reaped
 
             # Arm it before taking the lock. A reaper that gets the lock later then sees the timer,
-            # and one that got it earlier has emptied the claim.
-            left_s, _ = os.timerfd_settime(self._timer, initial=SILENCE_S)
+            # and one that got it earlier has finished its freeze, or has emptied the claim.
+            left_s, _ = os.timerfd_settime(self._timer, initial=ALERT_S)
             if not left_s and not await self._has_claim():
                 self._is_wanted = False
                 self._is_reaped = True
