@@ -36,9 +36,11 @@ def check_recovery(change: PendingChange) -> Iterator[Finding]:
     nodes = node_names(new)
     text = ""
     if _lacks_devices(after) and not _lacks_devices(before):
+        has_leases = change.facts.is_live and list_leaseholders(change)
+        services = "services that leases do not cover" if has_leases else "failed services"
         text = (
             "fencing is required, but no fence device is enabled, so the cluster will not recover "
-            "failed services. Create a device with pcsx stonith create"
+            f"{services}. Create a device with pcsx stonith create"
         )
     elif exposed := sorted(find_unfenceable(after, nodes) - find_unfenceable(before, nodes)):
         text = f"no device can fence {listed(exposed)}, so services will not fail over from there"
@@ -74,6 +76,14 @@ def check_takeover_wait(change: PendingChange) -> Iterator[Finding]:
             "unfenced-takeover=proven"
         )
         yield Finding.warning("fencing-missing", "cluster", text)
+
+
+def list_leaseholders(change: PendingChange) -> set[str]:
+    """Return the nodes that can hold a lease now, unless *change* takes that away."""
+    options = cluster_options(change.new)
+    if not options.lease_fencing or options.no_quorum_policy is not QuorumPolicy.STOP:
+        return set()
+    return {node["name"] for node in change.facts.status()["nodes"] if node.get("lease")}
 
 
 def has_services(cib: Cib) -> bool:

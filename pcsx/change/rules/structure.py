@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from pcsx.change.facts import PendingChange
 from pcsx.change.intent import Origin
-from pcsx.change.rules.fence_devices import has_services
+from pcsx.change.rules.fence_devices import has_services, list_leaseholders
 from pcsx.cib.document import Cib
 from pcsx.cib.nodes.remote import check_remote
 from pcsx.cib.validation.change_check import check_change
@@ -21,7 +21,8 @@ def check_structure(change: PendingChange) -> Iterator[Finding]:
     needs_schema = change.origin is not Origin.COMMAND and not change.is_checked_by_leader
     for finding in check_change(base, new, schema=needs_schema):
         # For services that exist already, `check_recovery` names the graver consequence.
-        if not (finding.code == "fencing-missing" and is_live and has_services(base)):
+        is_about_fencing = finding.code == "fencing-missing" and is_live
+        if not (is_about_fencing and (has_services(base) or list_leaseholders(change))):
             yield finding
     if is_live and not change.is_checked_by_leader:
         yield from check_remote(base, new)

@@ -3,11 +3,10 @@
 from collections.abc import Iterator, Mapping
 
 from pcsx.change.facts import PendingChange
-from pcsx.change.rules.fence_devices import find_unfenceable
+from pcsx.change.rules.fence_devices import find_unfenceable, list_leaseholders
 from pcsx.cib.document import Cib
 from pcsx.cib.nodes.fencing import devices_of
 from pcsx.cib.nodes.members import members_of
-from pcsx.cib.properties.cluster_options import QuorumPolicy, cluster_options
 from pcsx.cib.resources.duplicable import read_declarations
 from pcsx.common.fencing_hardware import ENABLE_COMMAND
 from pcsx.errors import Finding
@@ -58,18 +57,10 @@ def _find_gap(change: PendingChange) -> tuple[str, str] | None:
     if len(members) == 2 and not has_device and not change.facts.witness_addresses():
         return "these two nodes have neither a witness nor a fence device", _PAIR_HINT
     if not fencing.enabled:
-        return "fencing is off", _ENABLE_HINT if _list_leaseholders(change) else _HINT
-    if exposed := sorted(find_unfenceable(fencing, members) - _list_leaseholders(change)):
+        return "fencing is off", _ENABLE_HINT if list_leaseholders(change) else _HINT
+    if exposed := sorted(find_unfenceable(fencing, members) - list_leaseholders(change)):
         return f"nothing can fence {listed(exposed)}", _HINT
     return None
-
-
-def _list_leaseholders(change: PendingChange) -> set[str]:
-    """Return the nodes that can hold a lease now, unless *change* takes that away."""
-    options = cluster_options(change.new)
-    if not options.lease_fencing or options.no_quorum_policy is not QuorumPolicy.STOP:
-        return set()
-    return {node["name"] for node in change.facts.status()["nodes"] if node.get("lease")}
 
 
 def _find_failure(change: PendingChange) -> tuple[str, str] | None:
