@@ -10,6 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any, Final
 
+import pcsx
 from tests.machines import readme
 from tests.machines.rig import NET, Machines, until
 from tests.machines.watch import ran_twice
@@ -115,7 +116,13 @@ class Cluster:
             self.run(command)
             if command.startswith("pcsx cluster setup"):
                 self.run(PATIENT)
+                self.wait_for_bmcs()
         self.calm(redis=redis)
+
+    def wait_for_bmcs(self) -> None:
+        """Make each takeover wait for a BMC, which also powers the lost machine on again."""
+        if pcsx.__version__ in self.run("pcsx --version"):
+            self.run("pcsx property set lease-fencing=false")
 
     def found_by_the_manual(self) -> None:
         """Run every command of the page of the first cluster, until its web page answers."""
@@ -143,6 +150,8 @@ class Cluster:
                     shown += self.type(line)
                 if line.startswith("pcsx cluster setup"):
                     self.run(PATIENT)
+                elif line.startswith("pcsx stonith create"):
+                    self.wait_for_bmcs()
         for node, other in zip(self.machines.nodes[1:], accepted, strict=True):
             assert f"{node} is {self.machines.address(node)} (by mDNS)" in shown
             (code,) = re.findall(rf"Does {node} show (\d+)", shown)

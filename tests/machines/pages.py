@@ -53,6 +53,7 @@ def fenced_cluster(
             for command in readme.cluster_commands():
                 if command.startswith(("pcsx cluster setup", "pcsx stonith")):
                     cluster.run(command)
+            cluster.wait_for_bmcs()
         yield cluster
 
 

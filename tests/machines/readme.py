@@ -41,7 +41,7 @@ def page(name: str) -> list[tuple[str, str]]:
 def bmc_tutorial() -> list[tuple[str, str]]:
     """Return the commands of the first cluster in its variant with BMCs and nginx."""
     return [
-        (where, line.removesuffix(" --fencing watchdog"))
+        (where, line)
         for where, line in page("start/first-cluster")
         if not line.startswith(("pcsx app ", "pcsx apply ", "pcsx backup "))
     ]

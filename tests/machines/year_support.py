@@ -46,12 +46,12 @@ class ManualShop:
         """What stands for the manual's "yesterday 14:00"."""
 
     def adapt(self, text: str) -> str:
-        """Return the manual's *text* for these machines: no DNS, SSH, watchdog or terminal."""
+        """Return the manual's *text* for these machines: no DNS, SSH or terminal."""
         nodes = " ".join(f"{node}={self.machines.address(node)}" for node in self.machines.nodes)
         replacements = {
             "192.0.2.": f"{NET}.",
             "sftp:vault:": VAULT,
-            "n1 n2 n3 --fencing watchdog": f"{nodes} --profile vm --fencing softdog",
+            "setup prod n1 n2 n3": f"setup prod {nodes} --profile vm",
             "yesterday 14:00": self.backed_up_at,
             "backup restore": "backup restore --yes",
             "--wait": f"--wait={PATIENCE_S}",

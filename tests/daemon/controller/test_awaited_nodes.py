@@ -11,6 +11,7 @@ def test_reason_is_that_of_the_longest_wait():
     state = SimpleNamespace(
         config=THREE,
         members=(1, 2, 3),
+        quorum=SimpleNamespace(quorate=False),
         reach={
             2: SimpleNamespace(reach=Reach.DOWN, since_ms=0),
             3: SimpleNamespace(reach=Reach.DOWN, since_ms=60_000),
@@ -20,7 +21,8 @@ def test_reason_is_that_of_the_longest_wait():
         is_unseen=lambda _node: False,
     )
 
-    until_ms, reason = AwaitedNodes(state, None).scheduling_delay(now(60_000), is_first=False)
+    awaited = AwaitedNodes(state, None, lambda _node: None)
+    until_ms, reason = awaited.scheduling_delay(now(60_000), is_first=False)
 
     assert until_ms == 60_000 + THREE.timers.down_ms
     assert "n3" in reason

@@ -10,7 +10,6 @@ from pcsx.daemon.controller.fencing_cases import FencingCases
 from pcsx.daemon.ports.controller import CommitFact
 from pcsx.daemon.state.ledger import FencedAlone, FenceIntent
 from pcsx.daemon.state.watchdog_attribute import WATCHDOG, WATCHDOG_SERIAL, WatchdogAnnounced
-from pcsx.ring.quorum import keep_ms
 from tests.bench.takeover import LOST, Dc
 
 
@@ -26,7 +25,7 @@ def test_a_case_that_the_log_closes_with_another_wants_no_more_ticks():
     assert not cases.deadlines_ms
 
 
-@pytest.mark.parametrize(("timeout", "reset_ms"), [("-1", 20_000), ("45s", 45_000)])
+@pytest.mark.parametrize(("timeout", "reset_ms"), [("-1", 15_500), ("45s", 51_000)])
 def test_node_counts_as_fenced_only_once_its_watchdog_must_have_fired(timeout: str, reset_ms: int):
     dc = Dc(1)
     state = dc.cluster_state
@@ -41,16 +40,14 @@ def test_node_counts_as_fenced_only_once_its_watchdog_must_have_fired(timeout: s
         effects = cases.advance(replace(began, ms=began.ms + elapsed_ms))
         return [effect.fact.verdict for effect in effects if isinstance(effect, CommitFact)]
 
-    # The node feeds its watchdog for as long as it keeps its quorum.
-    certain_ms = keep_ms(state.config.timers) + reset_ms
-    assert verdicts_after(0) == verdicts_after(certain_ms) == []
-    assert verdicts_after(certain_ms * 102 // 100) == ["done"]
+    assert verdicts_after(0) == verdicts_after(reset_ms) == []
+    assert verdicts_after(reset_ms * 102 // 100) == ["done"]
 
 
 class WatchdogCase:
     """A case that waits for a watchdog of 5 s. Times count from the beginning of the wait."""
 
-    def __init__(self, contact_ms: int, *, has_lease: bool = False) -> None:
+    def __init__(self, contact_ms: int) -> None:
         dc = Dc(1)
         self.began = replace(dc.now, ms=1_000_000)
         self.contact_ms = contact_ms
@@ -59,8 +56,7 @@ class WatchdogCase:
         options = {"stonith-enabled": "true", "stonith-watchdog-timeout": "-1"}
         state.ledger.replica = Replica(set_properties(state.ledger.replica.cib, options))
         state.node_table.nodes[LOST].attributes[WATCHDOG] = "5000:quorum"
-        if has_lease:
-            state.node_table.nodes[LOST].attributes[WATCHDOG_SERIAL] = "1"
+        state.node_table.nodes[LOST].attributes[WATCHDOG_SERIAL] = "1"
         state.ledger.apply(10, FenceIntent(LOST, 1, "reboot", 60_000, True, "the cluster", 0))
 
         self.cases = FencingCases(state, lambda *_: [], lambda _: self.began.ms + self.contact_ms)
@@ -77,39 +73,31 @@ class WatchdogCase:
 
 
 def test_wait_for_a_lease_counts_from_its_last_possible_renewal():
-    WatchdogCase(contact_ms=-3000, has_lease=True).assert_done_at(9090 - 3000)
+    WatchdogCase(contact_ms=-3000).assert_done_at(9090 - 3000)
 
 
 def test_node_whose_lease_expired_long_ago_gets_the_failure_timeout_to_return():
-    case = WatchdogCase(contact_ms=-60_000, has_lease=True)
+    case = WatchdogCase(contact_ms=-60_000)
     case.assert_done_at(case.state.config.timers.down_ms)
 
 
 def test_withdrawal_in_the_log_overrides_an_older_promise():
-    case = WatchdogCase(contact_ms=-3000, has_lease=True)
+    case = WatchdogCase(contact_ms=-3000)
     boot = case.state.node_table.nodes[LOST].boot.counter
     case.state.ledger.apply(11, WatchdogAnnounced(LOST, boot, 2, "paused"))
     assert case.verdicts_at(20_000) == ["failed"]
 
 
-def test_wait_for_a_watchdog_counts_from_the_last_contact():
-    WatchdogCase(contact_ms=-3000).assert_done_at(16_160 - 3000)
-
-
-def test_wait_for_a_watchdog_is_never_shorter_than_twice_its_timeout():
-    WatchdogCase(contact_ms=-60_000).assert_done_at(10_100)
-
-
 def test_contact_during_the_wait_for_a_watchdog_prolongs_it():
     case = WatchdogCase(contact_ms=-3000)
     case.contact_ms = 4000
-    case.assert_done_at(4000 + 16_160)
+    case.assert_done_at(4000 + 9090)
 
 
 def test_membership_during_the_wait_for_a_watchdog_prolongs_it():
     case = WatchdogCase(contact_ms=-3000)
     case.state.lost_ms[LOST] = case.began.ms + 9000
-    case.assert_done_at(9000 + 10_100)
+    case.assert_done_at(9000 + case.state.config.timers.down_ms)
 
 
 def test_watchdog_that_is_withdrawn_during_the_wait_fences_nothing():
