@@ -89,7 +89,8 @@ def test_service_is_silent_from_the_deadline_without_a_daemon_and_then_goes_on(n
     observer.await_writes("shop")
 
     node.call("lease", 500)
-    node.run("systemctl stop pcsx; nft flush ruleset; systemctl daemon-reload")
+    node.run("systemctl stop pcsx 'pcsx-lease-reaper-*'")
+    node.run("nft flush ruleset; systemctl daemon-reload")
     observer.let_time_pass(0.5)
 
     assert observer.count_within("shop", 0.5) == 0
