@@ -24,7 +24,10 @@ SEED ?= 1
 STEPS ?=
 STORM ?= --nodes 3 --seed 1 --minutes 10
 # A test that hangs in the gate prints its stack and fails, instead of blocking the run.
-HANG_LIMIT = $(if $(IN_GATE),-o faulthandler_timeout=400 -o faulthandler_exit_on_timeout=true)
+HANG_S = 400
+# The first test on machines also builds the runtime, the package and an image.
+test-machines: HANG_S = 900
+HANG_LIMIT = $(if $(IN_GATE),-o faulthandler_timeout=$(HANG_S) -o faulthandler_exit_on_timeout=true)
 PYTEST = $(BIN)/python -m tests.twice --durations=10 $(HANG_LIMIT)
 PURE := not live$(if $(filter all,$(LEVEL)),, and not slow and not gate)
 # These folders start whole clusters. `make test` does not even collect them, which takes a while.
