@@ -78,26 +78,24 @@ CASES = {
 }
 
 
-def list_words(case: str, directory: Path, *, is_released: bool = False) -> list[str]:
-    """Return the command of *case*. Release 0.7.0 has `encryption=` only for volumes."""
+def list_words(case: str, directory: Path) -> list[str]:
+    """Return the command of *case*."""
     guest = directory / "guest.xml"
     guest.write_text(GUEST)
 
     line = CASES[case].replace("GUEST", str(guest))
-    if is_released and not line.startswith("app"):
-        line = line.replace(" encryption=none", "")
     return ["recipe", "run", *shlex.split(line), "--force"]
 
 
-def main(directory: Path, *, is_released: bool) -> None:
+def main(directory: Path) -> None:
     os.environ["PCSX_STATE"] = str(directory / "state")
     for case in CASES:
         path = directory / f"{case}.xml"
         path.write_text(START)
-        words = list_words(case, directory, is_released=is_released)
+        words = list_words(case, directory)
         with contextlib.redirect_stdout(io.StringIO()):
             assert cli.run(["-f", str(path), *words]) == 0, case
 
 
 if __name__ == "__main__":
-    main(Path(sys.argv[1]), is_released="--released" in sys.argv)
+    main(Path(sys.argv[1]))

@@ -16,17 +16,11 @@ from tests.apps import recipe_cases
 from tests.apps.file_support import apply, command_of, must_apply
 from tests.apps.recipe_cases import CASES, START, list_words
 from tests.apps.resources_support import describe, list_settings
-from tests.released.tree import unpack_released
+from tests.released.tree import RELEASED_VERSION, unpack_released
 from tests.shell.support import Shell
 
 _BUILT = Path(__file__).with_name("built_by_templates.crm").read_text()
 BUILT = dict(re.findall(r"(?ms)^# (\S+)\n(.*?)(?=^# |\Z)", _BUILT))
-SAFER_DEFAULTS = (
-    r"(\\\n\tmeta )?pcsx-data=required|udp_port=\d+|encryption=(tls|tunnel)|persistence=aof"
-    r'|migrate_options="[^"]*"'
-)
-"""What a new service gets since 0.7.0, apart from the resources that encrypt DRBD and Galera."""
-ENCRYPTION = re.compile(r"\S+ x-(\S+-)?(keys|encryption|certificate|tls)\b")
 
 
 def list_definitions(text: str) -> list[list[str]]:
@@ -73,22 +67,20 @@ def test_file_builds_the_same_and_is_exported_unchanged(shell: Shell, tmp_path: 
 
 @pytest.fixture(scope="module")
 def released(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Return a directory with the CIB that release 0.7.0 writes for each case."""
+    """Return a directory with the CIB that the last release writes for each case."""
     place = tmp_path_factory.mktemp("released")
     unpack_released(place)
-    program = [sys.executable, recipe_cases.__file__, str(place), "--released"]
+    program = [sys.executable, recipe_cases.__file__, str(place)]
     environment = os.environ | {"PYTHONPATH": str(place)}
     subprocess.run(program, cwd=place, env=environment, check=True, capture_output=True)
     return place
 
 
 @pytest.mark.gate
-def test_release_built_the_same_apart_from_the_safer_defaults(released: Path):
+def test_release_built_the_same(released: Path):
     for case in CASES:
         old = describe(Cib.from_bytes((released / f"{case}.xml").read_bytes()))
-        lines = re.sub(SAFER_DEFAULTS, "", BUILT[case]).replace("\\\n", " ").splitlines()
-        new = "\n".join(line for line in lines if not ENCRYPTION.match(line))
-        assert list_definitions(old) == list_definitions(new), case
+        assert list_definitions(old) == list_definitions(BUILT[case]), case
 
 
 @pytest.mark.gate
@@ -97,7 +89,7 @@ def test_release_built_the_same_apart_from_the_safer_defaults(released: Path):
 def test_service_of_the_release_is_not_changed(shell: Shell, released: Path, case: str):
     shell.path.write_bytes((released / f"{case}.xml").read_bytes())
     before = shell.cib
-    words = list_words(case, released, is_released=True)
+    words = list_words(case, released)
 
     ran = shell("", *words, "--idempotent", "--update")
     assert (ran.status, shell.cib) == (0, before), ran.err
@@ -144,7 +136,7 @@ def test_release_protects_the_revisions_and_can_update_the_service(shell: Shell,
         "property set enable-acl=true --force",
     )
     pcsx = ("-m", "pcsx", "-f", str(shell.path))
-    assert "0.7.0" in run_released("-m", "pcsx", "--version")
+    assert RELEASED_VERSION in run_released("-m", "pcsx", "--version")
 
     run_released("-c", AS_OPERATOR, str(shell.path))
 

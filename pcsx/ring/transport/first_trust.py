@@ -329,8 +329,10 @@ class TrustChannel:
         reason = _SENTENCES[cause].format(**details)
         self.failure = self.failure or reason
 
-        cluster = f" cluster={details['cluster']}" if "cluster" in details else ""
-        return self.refuse(f"{reason} [cause={cause.value}{cluster}]")
+        fields = [f"cause={cause.value}"]
+        if "cluster" in details:
+            fields.append(f"cluster={details['cluster']}")
+        return self.refuse(f"{reason} [{' '.join(fields)}]")
 
     def take(self, data: bytes) -> tuple[list[bytes], bytes | None]:
         """Handle a message. Return the replies, and the payload if the channel is open.

@@ -331,6 +331,6 @@ def test_daemon_is_not_restarted_in_a_cluster_before_the_last_release(upgrade):
         machine.features = (1, 4)
     cluster.boot()
     cluster.until(cluster.at_rest, 20_000)
-    with pytest.raises(Failed, match=r"not restarted .* upgraded to pcsx 0\.7\.0"):
+    with pytest.raises(Failed, match=r"not restarted .* upgraded to pcsx 0\.8\.0"):
         upgrade(cluster, 1)
     assert cluster.machines[1].boots == 1 and node_attributes(cluster, "n1") == {}

@@ -147,7 +147,7 @@ def test_node_that_a_broken_path_keeps_out_hands_over_its_service():
 
 def test_unmanaged_service_that_was_started_by_hand_is_stopped_too(typed):
     cluster = start()
-    run(typed, cluster, "resource disable db")
+    run(typed, cluster, "resource disable db --wait")
     run(typed, cluster, "resource unmanage db")
     cluster.run(1000)
     cluster.machines[3].services["db"] = "started"

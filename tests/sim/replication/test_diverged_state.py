@@ -82,7 +82,7 @@ def test_diverged_node_announces_it_and_does_not_lead_until_repaired():
     assert member.cluster_state.diverged and not member.ring.log.caught_up
     seen = members_of(cluster)[leader - 1].cluster_state.node_table.nodes[odd].attributes
     # Nodes of release 0.3 compare this text.
-    assert seen[LOG] == "has a state that is not what was decided, and fetches it anew"
+    assert seen[LOG] == "has a state that differs from the cluster's, and is fetching it again"
     call = cluster.ask(odd, GetCib())
     cluster.until(lambda: call.done, SOON_MS)
     assert call.ok is not None and call.ok["behind"]
