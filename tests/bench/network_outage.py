@@ -111,7 +111,11 @@ def _start_services(lab: Lab) -> None:
     cluster = servers.cluster
     cluster.pcsx(f"recipe app shop command={shop.PROGRAM} ip={SHOP} port=8080 --wait")
 
+    names = "".join(f"{machine.address} {machine.name}\n" for machine in lab.machines)
     for machine in lab.machines:
+        machine.put("/etc/pcsx/hosts", f"127.0.0.1 localhost\n{names}".encode())
+        machine.run("mount --bind /etc/pcsx/hosts /etc/hosts")
+        machine.run("systemctl disable --now redis-server")
         machine.run(f"echo '{REDIS_SETTINGS}' >>/etc/redis/redis.conf")
     cluster.pcsx(f"recipe redis cache ip={REDIS} --wait")
 
