@@ -1,6 +1,7 @@
 """The archives of what the agents of each release have stored."""
 
 import subprocess
+import tarfile
 from pathlib import Path
 from typing import Final
 
@@ -17,5 +18,9 @@ def pack(directory: Path, archive: Path) -> None:
 
 
 def unpack(archive: Path, directory: Path) -> None:
-    directory.mkdir(exist_ok=True)
-    subprocess.run(["tar", "--no-same-owner", "-C", directory, "-xf", archive], check=True)
+    def disown(member: tarfile.TarInfo, _directory: str) -> tarfile.TarInfo:
+        return member.replace(uid=None, gid=None, uname=None, gname=None)
+
+    # A minimal system has no xz for tar to call.
+    with tarfile.open(archive) as tar:
+        tar.extractall(directory, filter=disown)
