@@ -121,6 +121,19 @@ def test_deletion_leaves_no_process_and_no_unit(cluster: Cluster):
     until(lambda: not find_remains(), 30, "nothing is left", 1)
 
 
+def test_unit_that_a_restarted_daemon_has_left_failed_starts(cluster: Cluster):
+    unit = "pcsx-app-shop-server.service"
+    file = f"/run/systemd/system/{unit}"
+    for machine in cluster.lab.machines:
+        machine.run(f"printf '[Service]\\nType=oneshot\\nExecStart=false' >{file}")
+        machine.run(f"! systemctl start {unit} && rm {file} && systemctl daemon-reload")
+
+    cluster.pcsx(f"{shop.RECIPE} --wait")
+
+    assert cluster.status()["failures"] == []
+    cluster.pcsx("resource delete shop")
+
+
 def test_agent_works_without_the_daemon(cluster: Cluster):
     agent = f"OCF_RESOURCE_INSTANCE=a OCF_RESKEY_command='sleep 99' {shlex.join(AGENT)}"
     actions = ("stop", "start", "monitor", "stop", "monitor")

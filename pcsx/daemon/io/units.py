@@ -299,6 +299,10 @@ class Units:
             path = await self._load_unit(bus, unit)
             had_read_drop_in = await self._has_read_drop_in(bus, unit)
             if definition:
+                # systemd cannot load the new file of a unit that had failed when its file went.
+                if await bus.property(path, UNIT, "ActiveState") == "failed":
+                    await bus.call(MANAGER_PATH, MANAGER, "ResetFailedUnit", "s", unit)
+
                 if _write_file(Path(self._drop_ins, unit), definition):
                     self._unloaded_drop_ins.add(unit)
             elif (load_state := await bus.property(path, UNIT, "LoadState")) in _UNUSABLE:
