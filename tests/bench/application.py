@@ -154,6 +154,9 @@ def _repair(cluster: Cluster, victim: Machine) -> None:
 
     victim.reconnect_link()
     victim.run("systemctl kill --signal=CONT pcsx")
+
+    # Until it has been rejected, it still reports its old view.
+    time.sleep(QUIET_S)
     cluster.wait_online(len(cluster.lab.machines), at=victim)
     cluster.settle()
 
