@@ -173,10 +173,12 @@ def _place_program(cluster: Cluster, *, on_dc: bool) -> Machine:
 
 def _measure_takeovers(profile: str, runs: int) -> dict[str, list[float]]:
     times: dict[str, list[float]] = {}
-    with _three_nodes(profile) as cluster:
-        for (name, fault), on_dc in itertools.product(FAULTS.items(), (False, True)):
-            case = f"{profile}: {name}{' on the DC' if on_dc else ''}"
-            print(case)
+    for (name, fault), on_dc in itertools.product(FAULTS.items(), (False, True)):
+        case = f"{profile}: {name}{' on the DC' if on_dc else ''}"
+        print(case)
+
+        # A new cluster each time, because a node that is lost often is held out for minutes.
+        with _three_nodes(profile) as cluster:
             for _ in range(runs):
                 victim = _place_program(cluster, on_dc=on_dc)
                 downtime_s = _measure_downtime(cluster.lab, victim, fault, is_dc=on_dc)
