@@ -88,7 +88,7 @@ def load_address_program(*, addresses: int, deadline: int, own_ipv6: bytes) -> i
 
     *own_ipv6* is an address of the interface that is not a virtual IP, or empty.
     """
-    code: _Code = [
+    find_sender: _Code = [
         encode_instruction(Opcode.COPY, target=_PACKET, source=1),
         # Read later, it could be the deadline of a lease that began after the address's discard.
         bpf.encode_load_word(_DEADLINE, deadline),
@@ -100,6 +100,9 @@ def load_address_program(*, addresses: int, deadline: int, own_ipv6: bytes) -> i
         *_find_ipv4_sender(addresses),
         _Label("ipv6"),
         *_find_ipv6_sender(addresses),
+    ]
+
+    judge_virtual_ip: _Code = [
         _Label("virtual ip"),
         *_check_lease(),
         _Label("silenced"),
@@ -107,12 +110,17 @@ def load_address_program(*, addresses: int, deadline: int, own_ipv6: bytes) -> i
         *_replace_sender_of_solicitation(own_ipv6),
         _Label("silenced arp"),
         *_hide_sender_of_arp_request(),
+    ]
+
+    verdicts: _Code = [
         _Label("drop"),
         *_exit(_DROP),
         _Label("pass"),
         *_exit(_NEXT_PROGRAM),
     ]
-    return bpf.load_program(bpf.ProgramType.SCHED_CLS, PROGRAM_NAME, _resolve_jumps(code))
+
+    instructions = _resolve_jumps([*find_sender, *judge_virtual_ip, *verdicts])
+    return bpf.load_program(bpf.ProgramType.SCHED_CLS, PROGRAM_NAME, instructions)
 
 
 def _find_ipv4_sender(addresses: int) -> _Code:

@@ -155,13 +155,21 @@ class ProcessFilter:
 
 
 def _load_program(switch: int, deadline: int) -> int:
-    now, state, until = 0, 1, 2
-    instructions = (
+    # The registers. The kernel returns the time in the first.
+    now = 0
+    state = 1
+    until = 2
+
+    read_values = (
         encode_instruction(Opcode.CALL, value=bpf.KTIME_GET_BOOT_NS),
         # The deadline is read first. In the other order, a packet could see the switch before a
         # discard, and the deadline of the lease that follows it.
         encode_load_word(until, deadline),
         encode_load_word(state, switch),
+    )
+
+    # Each offset counts the instructions up to a verdict.
+    choose_verdict = (
         encode_instruction(
             Opcode.SKIP_IF_EQUALS_VALUE, target=state, value=FilterState.BYPASSED, offset=2
         ),
@@ -169,6 +177,9 @@ def _load_program(switch: int, deadline: int) -> int:
             Opcode.SKIP_IF_EQUALS_VALUE, target=state, value=FilterState.OFF, offset=3
         ),
         encode_instruction(Opcode.SKIP_IF_NOT_BELOW, target=now, source=until, offset=2),
+    )
+
+    verdicts = (
         # Pass.
         encode_instruction(Opcode.SET, target=0, value=1),
         encode_instruction(Opcode.EXIT),
@@ -176,6 +187,8 @@ def _load_program(switch: int, deadline: int) -> int:
         encode_instruction(Opcode.SET, target=0, value=0),
         encode_instruction(Opcode.EXIT),
     )
+
+    instructions = (*read_values, *choose_verdict, *verdicts)
     return bpf.load_program(bpf.ProgramType.CGROUP_SKB, "pcsx_lease", instructions)
 
 
